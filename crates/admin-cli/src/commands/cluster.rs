@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Subcommand;
-use diagnosis::{Diagnosis, describe_expiry, zone_summary};
+use diagnosis::{ClusterState, Diagnosis, describe_expiry, zone_summary};
 use mailstore::ids::NodeId;
 use rpc::CertificateView;
 use serde_json::json;
 use topology::{Command, FeatureLevel, NodeState, Topology};
 
 use super::doctor;
+use super::layout::plan::split_value;
+use crate::arguments::size::human;
 use crate::cluster_service::ClusterService;
 use crate::console::Console;
 use crate::error::CliError;
@@ -83,6 +85,9 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
             "feature_level_possible": possible.0,
             "changes": changes,
             "balancing": topology.balancing,
+            "paused": topology.layout.is_paused,
+            "split_limit_bytes": snapshot.split_limit(),
+            "splits": snapshot.splits().iter().map(|split| split_value(snapshot, split)).collect::<Vec<_>>(),
             "zones": topology.zones(),
             "zone_violations": topology.zone_violations().iter().map(|group| group.0).collect::<Vec<_>>(),
             "certificate_seconds_left": first_to_expire.as_ref().map(|(_, end)| end.left.as_secs()),
@@ -108,7 +113,8 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
         ),
         ("Feature level", describe_level(topology.feature_level, possible)),
         ("Changes under way", changes.to_string()),
-        ("Balancing", on_or_off(topology.balancing).to_owned()),
+        ("Balancing", describe_balancing(snapshot).to_owned()),
+        ("Splits", describe_splits(snapshot)),
         ("Certificates", describe_first_expiry(first_to_expire)),
     ];
     Ok(write_fields(console.output, &fields)?)
@@ -135,8 +141,25 @@ fn describe_level(level: FeatureLevel, possible: FeatureLevel) -> String {
     }
 }
 
-fn on_or_off(on: bool) -> &'static str {
-    if on { "on" } else { "off" }
+fn describe_balancing(state: &ClusterState) -> &'static str {
+    if state.topology.layout.is_paused {
+        "paused (layout resume)"
+    } else if state.balances() {
+        "on"
+    } else {
+        "off"
+    }
+}
+
+fn describe_splits(state: &ClusterState) -> String {
+    let rule = state
+        .split_limit()
+        .map_or_else(|| "off".to_owned(), |limit| format!("above {}", human(limit)));
+    let begun = state.topology.layout.splits.len();
+    match state.splits().len() {
+        0 => rule,
+        all => format!("{rule}; {begun} under way, {} due (layout plan)", all - begun),
+    }
 }
 
 fn members(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {

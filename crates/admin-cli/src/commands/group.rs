@@ -7,9 +7,9 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use topology::{ChangeReason, Command, Group, NodeState, Topology};
+use topology::{ChangeReason, Command, Group, LayoutStep, NodeState, Topology};
 
-use super::layout::WaitArguments;
+use super::layout::{WaitArguments, change_layout};
 use super::node::POLL_INTERVAL;
 use super::quorum::{self, Disruption, ForceArguments};
 use super::slots::{self, MoveSlotsArguments};
@@ -39,7 +39,7 @@ pub enum GroupCommand {
         #[arg(value_parser = parse_group)]
         group: GroupId,
     },
-    /// Transfer a group's leadership to another node
+    /// Transfer a group's leadership to another node, and pin the group against balancing
     TransferLeader {
         /// Group number
         #[arg(value_parser = parse_group)]
@@ -47,6 +47,12 @@ pub enum GroupCommand {
         /// Node that becomes the leader
         #[arg(long, value_name = "NODE")]
         to: String,
+    },
+    /// Return a group to balancing after `transfer-leader` or `move`
+    Unpin {
+        /// Group number
+        #[arg(value_parser = parse_group)]
+        group: GroupId,
     },
     /// Create a group; it stores no mail until slots are moved to it
     Add {
@@ -72,7 +78,7 @@ pub enum GroupCommand {
         #[arg(long, value_name = "NODE")]
         on: Option<String>,
     },
-    /// Start moving a replica to another node
+    /// Start moving a replica to another node, and pin the group against balancing
     Move {
         /// Group number
         #[arg(value_parser = parse_group)]
@@ -121,9 +127,17 @@ pub(crate) async fn run(
         GroupCommand::List => list(&ClusterSnapshot::take(service).await?, format, console),
         GroupCommand::Show { group } => show(&ClusterSnapshot::take(service).await?, *group, format, console),
         GroupCommand::TransferLeader { group, to } => {
-            transfer((*group, to), service).await?;
+            transfer(*group, to, service, console).await?;
             let sentence = format!("{to} now leads group {}.", group.0);
             confirm(format, console, &sentence)
+        }
+        GroupCommand::Unpin { group } => {
+            change_layout(LayoutStep::Unpin(*group), service).await?;
+            confirm(
+                format,
+                console,
+                &format!("Balancing may move group {} again.", group.0),
+            )
         }
         GroupCommand::Add { wait } => add(*wait, format, service, console).await,
         GroupCommand::MoveSlots(arguments) => slots::move_slots(arguments, format, services, console).await,
@@ -174,6 +188,7 @@ fn group_value(snapshot: &ClusterSnapshot, id: GroupId, group: &Group) -> Value 
         "slots": snapshot.topology.slots.count(id),
         "content_bytes": leader.and_then(|(_, replica)| replica.content_bytes),
         "change": change(snapshot, group),
+        "pinned": snapshot.topology.layout.pinned.contains(&id),
     })
 }
 
@@ -336,7 +351,12 @@ fn is_fully_replicated(topology: &Topology, id: GroupId) -> bool {
 }
 
 /// Transfers a group's leadership, and waits until the node leads.
-async fn transfer((group, to): (GroupId, &str), service: &dyn ClusterService) -> Result<(), CliError> {
+async fn transfer(
+    group: GroupId,
+    to: &str,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
     let failed = |problem| replica_error(to, problem, group, Exit::TemporaryFailure);
     let snapshot = ClusterSnapshot::take(service).await?;
     let node = named(&snapshot.topology, to)?;
@@ -348,6 +368,17 @@ async fn transfer((group, to): (GroupId, &str), service: &dyn ClusterService) ->
     if snapshot.leader(group).is_none() {
         return Err(failed("cannot take over: there is no reachable leader of"));
     }
+    if snapshot.topology.records_layout() {
+        let pin = Command::Layout(LayoutStep::PinLeader(group, node));
+        snapshot.check_command(&pin, None)?;
+        service.submit(pin).await??;
+        note_pin(group, console)?;
+    } else {
+        writeln!(
+            console.errors,
+            "facteur: until `facteur cluster finalize-upgrade`, balancing may undo this within seconds"
+        )?;
+    }
     service.transfer_leader(group, node).await?;
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
     while Instant::now() < deadline {
@@ -358,6 +389,14 @@ async fn transfer((group, to): (GroupId, &str), service: &dyn ClusterService) ->
         tokio::time::sleep(TRANSFER_POLL_INTERVAL).await;
     }
     Err(failed("did not become the leader of"))
+}
+
+fn note_pin(group: GroupId, console: &mut Console<'_>) -> std::io::Result<()> {
+    writeln!(
+        console.errors,
+        "balancing leaves the group alone until `facteur group unpin {}`",
+        group.0
+    )
 }
 
 fn replica_error(node: &str, problem: &'static str, group: GroupId, exit: Exit) -> CliError {
@@ -416,6 +455,9 @@ async fn begin_move(
         reason: ChangeReason::Order,
     };
     quorum::submit(command, force, service).await?;
+    if topology.records_layout() {
+        note_pin(group, console)?;
+    }
     Ok(())
 }
 

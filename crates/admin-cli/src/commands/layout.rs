@@ -1,14 +1,14 @@
 //! `facteur layout`.
 
+pub(super) mod plan;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
-use diagnosis::ClusterState;
+use cluster_state::{SplitState, format_groups};
 use mailstore::ids::NodeId;
-use serde_json::{Value, json};
-use topology::{Command, NodeState, Topology};
+use topology::{Command, Hold, LayoutStep, NodeState, Topology};
 
 use super::node::POLL_INTERVAL;
 use super::quorum::{self, Disruption, ForceArguments};
@@ -17,16 +17,15 @@ use crate::cluster_service::ClusterService;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::progress::{Part, Progress};
-use crate::output::table::{Align, Column, TableWriter};
-use crate::output::{Format, confirm, json};
-use crate::snapshot::{ClusterSnapshot, RebalancePlan, ReplicaChange};
+use crate::output::{Format, confirm};
+use crate::snapshot::{ClusterSnapshot, ReplicaChange, known};
 
 /// Subcommands of `layout`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum LayoutCommand {
     /// Show what `apply` would do, without changing anything
     Plan,
-    /// Rebalance replicas across nodes and wait for completion
+    /// Balance the disks, split the groups that are too large, and wait for completion
     Apply {
         #[command(flatten)]
         consent: ConsentArguments,
@@ -37,6 +36,10 @@ pub enum LayoutCommand {
     },
     /// Show the progress and remaining time of repairs and moves until they end, without changing anything
     Watch,
+    /// Start no more balancing moves or splits; repairs and decommissions continue
+    Pause,
+    /// End a pause
+    Resume,
 }
 
 /// Whether to wait for completion.
@@ -47,24 +50,6 @@ pub struct WaitArguments {
     pub(crate) no_wait: bool,
 }
 
-const STEP_COLUMNS: [Column; 6] = [
-    ("GROUP", Align::Right),
-    ("FROM", Align::Left),
-    ("TO", Align::Left),
-    ("REASON", Align::Left),
-    ("MAIL", Align::Right),
-    ("STARTED", Align::Left),
-];
-
-const NODE_COLUMNS: [Column; 6] = [
-    ("NODE", Align::Left),
-    ("STATE", Align::Left),
-    ("REPLICAS", Align::Right),
-    ("PLANNED", Align::Right),
-    ("LEADS", Align::Right),
-    ("PLANNED", Align::Right),
-];
-
 pub(crate) async fn run(
     command: &LayoutCommand,
     format: Format,
@@ -72,29 +57,87 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     match command {
-        LayoutCommand::Plan => {
-            let snapshot = ClusterSnapshot::take(service).await?;
-            for node in snapshot.silent().keys() {
-                writeln!(
-                    console.errors,
-                    "warning: {} does not respond",
-                    snapshot.name(*node)
-                )?;
-            }
-            let plan = snapshot.rebalance_plan();
-            let end = ClusterSnapshot(ClusterState {
-                topology: plan.end.clone(),
-                reports: snapshot.reports.clone(),
-            });
-            for cause in full_nodes(&end, &end.full_rebalance_plan().steps).values() {
-                writeln!(console.errors, "warning: {cause}")?;
-            }
-            show(&snapshot, &plan, format, console)
+        LayoutCommand::Plan => plan::run(format, service, console).await,
+        LayoutCommand::Pause => {
+            change_layout(LayoutStep::SetPaused(true), service).await?;
+            let sentence = "Paused. Moves that have begun will finish, and repairs and decommissions continue. No filling disk is \
+                            relieved until `facteur layout resume`.";
+            confirm(format, console, sentence)
+        }
+        LayoutCommand::Resume => {
+            change_layout(LayoutStep::SetPaused(false), service).await?;
+            confirm(format, console, "Resumed.")
         }
         LayoutCommand::Watch => watch::run(format, service, console).await,
         LayoutCommand::Apply { consent, wait, force } => {
-            apply((*consent, *wait, *force), format, service, console).await
+            apply(*consent, *wait, *force, format, service, console).await
         }
+    }
+}
+
+/// Commits a step that needs feature level 14.
+pub(super) async fn change_layout(step: LayoutStep, service: &dyn ClusterService) -> Result<(), CliError> {
+    if !known(service).await?.records_layout() {
+        return Err(CliError::InvalidState(
+            "this needs feature level 14; upgrade all nodes, then run `facteur cluster finalize-upgrade`",
+        ));
+    }
+    service.submit(Command::Layout(step)).await??;
+    Ok(())
+}
+
+/// Takes a snapshot in which the leaders have measured their groups. Fails if the layout is paused.
+async fn unpaused_snapshot(service: &dyn ClusterService) -> Result<ClusterSnapshot, CliError> {
+    loop {
+        let snapshot = ClusterSnapshot::take(service).await?;
+        if snapshot.topology.layout.is_paused {
+            return Err(CliError::InvalidState(
+                "the layout is paused; run `facteur layout resume`, then repeat this command",
+            ));
+        }
+        if !snapshot.is_measuring() || !snapshot.topology.moves.is_empty() {
+            return Ok(snapshot);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the splits that have begun or can ever begin.
+fn open_splits(snapshot: &ClusterSnapshot) -> Vec<SplitState> {
+    let mut splits = snapshot.splits();
+    splits.retain(|split| split.hold != Some(Hold::GroupLimit));
+    splits
+}
+
+/// Returns what the next step waits for, if nothing is moving.
+fn standstill(now: &ClusterSnapshot, steps: &[ReplicaChange], splits: &[SplitState]) -> Option<String> {
+    let of_step = || now.hold_on(steps.first()?, &now.observed());
+    let hold = splits.first().map_or_else(of_step, |split| split.hold)?;
+    (now.topology.changes_in_progress() == 0).then(|| now.describe_hold(hold))
+}
+
+/// Fails if nothing moves, and every split waits for something that only an operator can change.
+fn check_splits(now: &ClusterSnapshot, splits: &[SplitState]) -> Result<(), CliError> {
+    let lasting = |split: &SplitState| {
+        let hold = split.hold.filter(|hold| hold.is_lasting())?;
+        Some(format!(
+            "group {} is not split, because {}",
+            split.from.0,
+            now.describe_hold(hold)
+        ))
+    };
+    // Balancing may make room for a split.
+    let may_move = || {
+        now.topology.hold_on_balancing(&now.observed()).is_none() && !now.rebalance_plan().steps.is_empty()
+    };
+    match splits.iter().map(lasting).collect::<Option<Vec<_>>>() {
+        Some(causes) if !causes.is_empty() && now.topology.changes_in_progress() == 0 && !may_move() => {
+            Err(CliError::MovesLeft {
+                count: causes.len(),
+                causes,
+            })
+        }
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -102,113 +145,35 @@ fn name(snapshot: &ClusterSnapshot, node: Option<NodeId>) -> String {
     node.map_or_else(|| "-".to_owned(), |node| snapshot.name(node))
 }
 
-/// Returns how many groups the node will lead in the final layout.
-fn planned_leader_count(end: &Topology, node: NodeId) -> usize {
-    let preferred = end.preferred_leaders();
-    let leads = |(group, replica)| {
-        let group = end.groups.get(group)?;
-        group.replicas.get(replica)
-    };
-    preferred.iter().filter(|led| leads(*led) == Some(&node)).count()
-}
-
-fn show(
-    snapshot: &ClusterSnapshot,
-    rebalance_plan: &RebalancePlan,
-    format: Format,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
-    if format == Format::Json {
-        return Ok(json::write_value(
-            console.output,
-            &value(snapshot, rebalance_plan),
-        )?);
-    }
-    if rebalance_plan.steps.is_empty() {
-        let summary = match snapshot.full_rebalance_plan().steps.is_empty() {
-            true => "Nothing to move.",
-            false => "Replicas need to move, but no move can start now.",
-        };
-        writeln!(console.output, "{summary}\n")?;
-    } else {
-        let mut table = TableWriter::begin(console.output, STEP_COLUMNS);
-        for step in &rebalance_plan.steps {
-            table.push([
-                step.group.0.to_string(),
-                name(snapshot, step.from),
-                name(snapshot, step.to),
-                step.reason.to_owned(),
-                snapshot.size_cell(step.group),
-                if step.begun { "yes" } else { "" }.to_owned(),
-            ])?;
-        }
-        table.finish()?;
-        writeln!(console.output)?;
-    }
-    let mut table = TableWriter::begin(console.output, NODE_COLUMNS);
-    for (id, node) in &snapshot.topology.nodes {
-        table.push([
-            node.name.clone(),
-            node.state.as_str().to_owned(),
-            snapshot.topology.replicas_on(*id).count().to_string(),
-            rebalance_plan.end.replicas_on(*id).count().to_string(),
-            snapshot.leads(*id).to_string(),
-            planned_leader_count(&rebalance_plan.end, *id).to_string(),
-        ])?;
-    }
-    Ok(table.finish()?)
-}
-
-fn value(snapshot: &ClusterSnapshot, rebalance_plan: &RebalancePlan) -> Value {
-    let step = |step: &ReplicaChange| {
-        json!({
-            "group": step.group.0,
-            "from": step.from.map(|node| snapshot.name(node)),
-            "to": step.to.map(|node| snapshot.name(node)),
-            "why": step.reason,
-            "content_bytes": snapshot.known_size(step.group),
-            "begun": step.begun,
-        })
-    };
-    let node = |id: &NodeId| {
-        json!({
-            "node": snapshot.name(*id),
-            "replicas": snapshot.topology.replicas_on(*id).count(),
-            "replicas_then": rebalance_plan.end.replicas_on(*id).count(),
-            "leads": snapshot.leads(*id),
-            "leads_then": planned_leader_count(&rebalance_plan.end, *id),
-        })
-    };
-    json!({
-        "changes": rebalance_plan.steps.iter().map(step).collect::<Vec<_>>(),
-        "nodes": snapshot.topology.nodes.keys().map(node).collect::<Vec<_>>(),
-    })
-}
-
 async fn apply(
-    (consent, wait, force): (ConsentArguments, WaitArguments, ForceArguments),
+    consent: ConsentArguments,
+    wait: WaitArguments,
+    force: ForceArguments,
     format: Format,
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let snapshot = ClusterSnapshot::take(service).await?;
+    let snapshot = unpaused_snapshot(service).await?;
     let rebalance_plan = snapshot.rebalance_plan();
-    if rebalance_plan.steps.is_empty() {
+    let splits = open_splits(&snapshot);
+    check_splits(&snapshot, &splits)?;
+    if rebalance_plan.steps.is_empty() && splits.is_empty() {
         service.submit(Command::SetBalancing(false)).await??;
         check_moves(&snapshot, &snapshot, &snapshot.full_rebalance_plan().steps)?;
         check_zones(&snapshot.topology)?;
-        return confirm(format, console, "Nothing to move.");
+        return confirm(format, console, &outcome("Nothing to move.", &snapshot));
     }
     quorum::require(Disruption::Moves(&rebalance_plan.steps), force, service, console).await?;
     if !consent.yes {
-        show(&snapshot, &rebalance_plan, Format::Table, console)?;
+        plan::show(&snapshot, &rebalance_plan, Format::Table, console)?;
         console.output.flush()?;
     }
-    consent.obtain(
-        console.prompt,
-        "The replicas listed above will be moved.",
-        Answer::Open("yes"),
-    )?;
+    let effect = if splits.is_empty() {
+        "The replicas listed above will be moved."
+    } else {
+        "The groups listed above will be split, and the replicas balanced. Groups are never merged again."
+    };
+    consent.obtain(console.prompt, effect, Answer::Open("yes"))?;
     quorum::submit(Command::SetBalancing(true), force, service).await?;
     if wait.no_wait {
         let sentence = "Rebalancing started; `facteur layout watch` shows its progress.";
@@ -218,14 +183,40 @@ async fn apply(
         console.errors,
         "Ctrl-C only stops the progress display; rerun the command to resume it"
     )?;
+    await_balance(&snapshot, &rebalance_plan.steps, force, service, console).await?;
+    confirm(format, console, &outcome("The replicas are balanced.", &snapshot))
+}
+
+/// Adds to a success message what balancing has left alone.
+fn outcome(sentence: &str, snapshot: &ClusterSnapshot) -> String {
+    match format_groups(&Vec::from_iter(snapshot.topology.layout.pinned.iter().copied())) {
+        Some(groups) => format!("{sentence} Pinned against balancing (group unpin): {groups}."),
+        None => sentence.to_owned(),
+    }
+}
+
+async fn await_balance(
+    snapshot: &ClusterSnapshot,
+    planned: &[ReplicaChange],
+    force: ForceArguments,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
     let mut progress = Progress::begin("changes", console);
     let mut reported = BTreeSet::new();
+    let mut causes = BTreeSet::new();
     let (end, left) = loop {
-        let now = ClusterSnapshot::take(service).await?;
-        let left = steps_left(&now, &rebalance_plan.steps);
-        progress.show(&parts(&now, &left), console)?;
-        if now.rebalance_plan().steps.is_empty() {
+        let now = unpaused_snapshot(service).await?;
+        let left = steps_left(&now, planned);
+        let splits = open_splits(&now);
+        check_splits(&now, &splits)?;
+        progress.show(&parts(&now, &left, &splits), console)?;
+        let steps = now.rebalance_plan().steps;
+        if steps.is_empty() && splits.is_empty() {
             break (now, left);
+        }
+        if let Some(cause) = standstill(&now, &steps, &splits).filter(|cause| causes.insert(cause.clone())) {
+            writeln!(console.errors, "facteur: waiting, because {cause} (layout plan)")?;
         }
         let silent = now.silent();
         for node in left.iter().filter_map(|step| step.to) {
@@ -245,9 +236,8 @@ async fn apply(
     };
     progress.end();
     service.submit(Command::SetBalancing(false)).await??;
-    check_moves(&snapshot, &end, &left)?;
-    check_zones(&end.topology)?;
-    confirm(format, console, "The replicas are balanced.")
+    check_moves(snapshot, &end, &left)?;
+    check_zones(&end.topology)
 }
 
 /// Describes the destinations that lack the space for one of the steps.
@@ -323,7 +313,7 @@ fn check_zones(topology: &Topology) -> Result<(), CliError> {
     }
 }
 
-fn parts(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> Vec<Part> {
+fn parts(snapshot: &ClusterSnapshot, steps: &[ReplicaChange], splits: &[SplitState]) -> Vec<Part> {
     let part = |step: &ReplicaChange| {
         let moved = step.to.is_some();
         Part {
@@ -342,5 +332,11 @@ fn parts(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> Vec<Part> {
             begun: step.begun,
         }
     };
-    steps.iter().map(part).collect()
+    let split = |split: &SplitState| Part {
+        name: format!("split of group {}", split.from.0),
+        bytes: 0,
+        copied: 0,
+        begun: split.to.is_some(),
+    };
+    steps.iter().map(part).chain(splits.iter().map(split)).collect()
 }

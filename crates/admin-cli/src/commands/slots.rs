@@ -159,7 +159,14 @@ pub(super) async fn cancel(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut cancelled = 0;
-    for (moving, moved) in known(service).await?.moves {
+    let topology = known(service).await?;
+    if !topology.layout.splits.is_empty() && !topology.layout.is_paused {
+        writeln!(
+            console.errors,
+            "facteur: a split repeats a cancelled move unless you run `facteur layout pause`"
+        )?;
+    }
+    for (moving, moved) in topology.moves {
         // This is rejected if the move was decided in the meantime.
         if moved.outcome == MoveOutcome::Open
             && service.submit(Command::AbandonSlotMove(moving)).await?.is_ok()

@@ -6,6 +6,7 @@
 //! The crate deliberately does no I/O: its callers collect the reports. Start reading at `state.rs`, then `quorum.rs`.
 #![deny(missing_docs)]
 
+mod layout;
 mod obstacles;
 mod plans;
 mod quorum;
@@ -15,6 +16,7 @@ mod state;
 mod takeover;
 mod voters;
 
+pub use layout::{SplitState, observe_node};
 pub use obstacles::Obstacle;
 pub use plans::{RebalancePlan, ReplicaChange};
 pub use quorum::{Counting, Disruption};

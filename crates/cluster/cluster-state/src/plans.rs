@@ -5,8 +5,8 @@ use std::time::Duration;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use topology::{
-    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, StandbyChange, Topology, apply,
-    plan, plan_standbys,
+    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Shares, StandbyChange, Topology,
+    apply, plan_ahead, plan_leaders, plan_standbys,
 };
 
 use crate::sites::Standby;
@@ -50,6 +50,21 @@ pub struct ReplicaChange {
     pub is_standby: bool,
 }
 
+impl ReplicaChange {
+    /// The reason of a move that evens out the disks.
+    pub const BALANCE: &str = "balance";
+    /// The reason of a move from a filling disk.
+    pub const RELIEF: &str = "relief";
+    /// The reason of a move to another zone.
+    pub const ZONE: &str = "zone";
+
+    /// Returns whether `layout pause` keeps it from starting.
+    #[must_use]
+    pub fn is_optional(&self) -> bool {
+        [Self::BALANCE, Self::RELIEF, Self::ZONE].contains(&self.reason)
+    }
+}
+
 impl ClusterState {
     fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
         let group = self.topology.groups.get(&id)?;
@@ -89,11 +104,11 @@ impl ClusterState {
     /// As [`rebalance_plan`](Self::rebalance_plan), with the moves that have to wait for unreachable nodes or for space.
     #[must_use]
     pub fn full_rebalance_plan(&self) -> RebalancePlan {
-        self.simulate(&NodeLiveness::default(), REBALANCE)
+        self.simulate(&self.observed().ignoring_faults(), REBALANCE)
     }
 
-    /// Returns the changes that the controller makes without another command. Its settings are inferred from the changes
-    /// that it has started.
+    /// Returns the changes that the controller makes without another command. The settings of an earlier version are
+    /// inferred from the changes that it has started.
     #[must_use]
     pub fn pending_changes(&self, observed: &NodeLiveness) -> Vec<ReplicaChange> {
         let begun = |reason: ChangeReason| {
@@ -105,15 +120,18 @@ impl ClusterState {
         observed
             .unreachable
             .extend(gone.map(|node| (node, REBALANCE.gone_after)));
-        let balances = begun(ChangeReason::Balance).next().is_some();
-        self.simulate(
-            &observed,
-            PlanLimits {
-                balances,
-                ..REBALANCE
-            },
-        )
-        .steps
+        let balances = self.balances() || begun(ChangeReason::Balance).next().is_some();
+        let mut steps = self
+            .simulate(
+                &observed,
+                PlanLimits {
+                    balances,
+                    ..REBALANCE
+                },
+            )
+            .steps;
+        steps.retain(|step| step.begun || !step.is_optional() || !self.topology.layout.is_paused);
+        steps
     }
 
     pub(crate) fn simulate(&self, observed: &NodeLiveness, limits: PlanLimits) -> RebalancePlan {
@@ -133,7 +151,7 @@ impl ClusterState {
         );
         for _ in 0..=self.topology.groups.len() * ROUNDS_PER_GROUP_MAX {
             let Some(current) = &copy else { break };
-            let planned = plan(current, observed, &limits);
+            let planned = plan_ahead(current, observed, &limits);
             if planned.is_empty() {
                 match place_standbys(&mut copy, observed, &limits, &mut steps) {
                     true => continue,
@@ -141,20 +159,41 @@ impl ClusterState {
                 }
             }
             let violations = current.zone_violations();
+            let shares = Shares::new(current, &observed.disks);
+            let is_filling = |node| shares.as_ref().is_some_and(|shares| shares.is_filling(node));
             for change in planned {
                 let mut step = step(current_group(&copy, change.group), &change);
-                // The topology records both under one reason, which all versions support.
+                // The topology records all three under one reason, which all versions support.
                 if change.reason == ChangeReason::Balance && violations.contains(&change.group) {
-                    step.reason = "zone";
+                    step.reason = ReplicaChange::ZONE;
+                } else if change.reason == ChangeReason::Balance && step.from.is_some_and(is_filling) {
+                    step.reason = ReplicaChange::RELIEF;
                 }
                 steps.push(step);
                 let _ = apply(&mut copy, change.into());
                 let _ = apply(&mut copy, Command::FinishChange(change.group));
             }
         }
+        place_leaders(&mut copy, observed);
         RebalancePlan {
             steps,
             end: copy.unwrap_or_else(|| self.topology.clone()),
+        }
+    }
+}
+
+/// Changes the recorded leaders until they are balanced.
+fn place_leaders(copy: &mut Option<Topology>, observed: &NodeLiveness) {
+    for _ in 0..ROUNDS_PER_GROUP_MAX {
+        let planned = copy
+            .as_ref()
+            .map(|current| plan_leaders(current, observed))
+            .unwrap_or_default();
+        if planned.is_empty() {
+            return;
+        }
+        for change in planned {
+            let _ = apply(copy, change.into());
         }
     }
 }

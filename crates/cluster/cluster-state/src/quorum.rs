@@ -84,6 +84,7 @@ impl ClusterState {
             }
             Command::BeginSlotMove { ref slots, to } => self.check_slot_move(slots, to),
             Command::ChangeSites(ref change) => self.check_sites(change),
+            Command::Layout(ref step) => self.check_layout_step(step),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::Bootstrap(_)
             | Command::Announce(_)
@@ -116,7 +117,7 @@ impl ClusterState {
         }
     }
 
-    fn check_new_group(&self, on: NodeId) -> Result<(), Refusal> {
+    pub(crate) fn check_new_group(&self, on: NodeId) -> Result<(), Refusal> {
         if !self.topology.backup.forks.is_empty() {
             return Err(Refusal::CatchingUp);
         }

@@ -75,6 +75,14 @@ pub enum Refusal {
         /// The node.
         node: String,
     },
+    /// A node would be made a group's leader, and pass leadership on at once.
+    #[error("{node} cannot lead, because {cause}; nothing was changed")]
+    CannotLead {
+        /// The node.
+        node: String,
+        /// Why, as a clause.
+        cause: String,
+    },
     /// Mail would be moved to a group with fewer copies.
     #[error("group {group} does not have all its voters yet; see `facteur layout watch`")]
     TooFewVoters {

@@ -6,7 +6,9 @@ use std::time::Duration;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use rpc::{CertificateView, NodeReport, RecoveryPoint, ReplicaReport};
-use topology::{DiskSpace, NodeLiveness, NodeState, SpaceBudget, Topology};
+use topology::{NodeLiveness, NodeState, SpaceBudget, Topology};
+
+use crate::layout::observe_node;
 
 /// The storage nodes and their groups at one time.
 pub struct ClusterState {
@@ -124,24 +126,29 @@ impl ClusterState {
     /// Returns what the nodes report, as the planner's input.
     #[must_use]
     pub fn observed(&self) -> NodeLiveness {
-        let disks = self.reports.iter().filter_map(|(node, report)| {
-            let replicas = report.replicas.iter();
-            let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
-            let disk = DiskSpace {
-                spare_bytes: report.spare_bytes?,
-                groups: groups.collect(),
-            };
-            Some((*node, disk))
-        });
         let replicas = self.reports.values().flat_map(|report| &report.replicas);
         let current = replicas.filter(|replica| {
             !replica.votes && replica.recovery_point.is_some_and(RecoveryPoint::is_current)
         });
-        NodeLiveness {
+        let mut observed = NodeLiveness {
             current_standbys: current.map(|replica| replica.replica).collect(),
             unreachable: self.silent(),
-            disks: disks.collect(),
+            ..NodeLiveness::default()
+        };
+        for (node, report) in &self.reports {
+            let replicas = report.replicas.iter();
+            let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
+            if let Some(spare_bytes) = report.spare_bytes {
+                observe_node(
+                    &mut observed,
+                    *node,
+                    spare_bytes,
+                    groups.collect(),
+                    report.layout.as_ref(),
+                );
+            }
         }
+        observed
     }
 
     /// Returns the active nodes that respond and could become voters of a group, or are becoming one.

@@ -42,7 +42,12 @@ impl ClusterState {
         for (&id, group) in &topology.groups {
             points.extend(self.plan_group(id, group, &mut plan)?);
         }
-        self.check_restorable(request, &Vec::from_iter(plan.lost.iter().copied()))?;
+        let lacking = plan
+            .lost
+            .iter()
+            .copied()
+            .filter(|id| !topology.awaits_first_batch(*id));
+        self.check_restorable(request, &Vec::from_iter(lacking))?;
         if !request.accepts_risk
             && let Some(groups) = format_groups(&plan.minorities)
         {

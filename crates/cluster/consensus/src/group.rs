@@ -83,6 +83,7 @@ pub struct Group<M: Machine> {
     last_observed: Mutex<Option<(u64, Arc<Observation>)>>,
     campaign_changed: Notify,
     preferred: Mutex<Option<ReplicaId>>,
+    formats: crate::Formats,
     yielded: lease_read::Yielded,
     uptime: Uptime,
     silence: Arc<Mutex<HeartbeatPause>>,

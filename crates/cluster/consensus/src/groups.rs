@@ -257,6 +257,11 @@ impl<M: Machine> Groups<M> {
         self.peers.dead()
     }
 
+    /// Returns the peers that decline leadership, because they are stopping or their disk is full or hung.
+    pub fn declining_nodes(&self) -> Vec<NodeId> {
+        self.peers.declining()
+    }
+
     /// Returns how long a call has waited for the disk, while the disk counts as hung. The node then leaves its groups to
     /// the other voters, wherever those form a quorum with responsive disks.
     pub fn disk_hang(&self) -> Option<std::time::Duration> {

@@ -11,6 +11,7 @@ mod links;
 pub(crate) mod load;
 mod nodes;
 mod offload;
+mod placement;
 pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
@@ -22,7 +23,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 27] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 28] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         links::broken,
@@ -36,6 +37,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         services::problems,
         load::problems,
         redundancy::problems,
+        placement::problems,
         sites::standbys,
         sites::duplicates,
         sites::idle_nodes,

@@ -1,5 +1,7 @@
 //! The rules, on reports that a running cluster rarely produces.
 
+mod placement;
+
 use std::time::Duration;
 
 use mailstore::ids::NodeId;

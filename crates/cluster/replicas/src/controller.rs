@@ -1,4 +1,4 @@
-//! The controller: executes the topology's replica changes step by step, and moves slots.
+//! The controller: executes the topology's replica changes step by step, moves slots, chooses leaders and splits groups.
 //!
 //! It runs on every storage node but is only active on the leader of group 0. Each operation is recorded in the
 //! topology before it starts and each step is idempotent, so a new leader resumes where the last one stopped. It also
@@ -6,11 +6,13 @@
 
 mod audit;
 mod change;
+mod leaders;
 mod nodes;
 mod slots;
+mod splits;
 mod standbys;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -19,7 +21,8 @@ use mailstore::{GroupId, NodeId, StoreError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use topology::{
-    Command, CommandApplied, NodeLiveness, NodeState, PlanLimits, Rejection, Topology, plan, plan_standbys,
+    Command, CommandApplied, NodeLiveness, NodeState, PlanLimits, Rejection, Shares, Topology, plan,
+    plan_ahead, plan_standbys,
 };
 
 use crate::replicas::{Replicas, TOPOLOGY};
@@ -46,6 +49,8 @@ pub struct ControllerOptions {
     pub changes_per_node_max: usize,
     /// Whether replicas are rebalanced onto new nodes automatically.
     pub rebalances: bool,
+    /// The size above which a group always splits, in bytes; zero disables splits.
+    pub group_bytes_max: u64,
     /// The initial topology, if this node may bootstrap the cluster.
     pub initial_topology: Option<Box<Topology>>,
 }
@@ -61,6 +66,10 @@ pub struct Controller {
     /// When the groups were last compared with the topology, and those that have differed since.
     last_audit: Option<Instant>,
     disagreeing: BTreeSet<GroupId>,
+    /// When balancing last gave each node a group to lead.
+    gained_leader: BTreeMap<NodeId, Instant>,
+    /// By the new group of each split.
+    split_attempts: BTreeMap<GroupId, splits::Attempt>,
 }
 
 impl Controller {
@@ -75,6 +84,8 @@ impl Controller {
             lacks_space: false,
             last_audit: None,
             disagreeing: BTreeSet::new(),
+            gained_leader: BTreeMap::new(),
+            split_attempts: BTreeMap::new(),
         }
     }
 
@@ -82,12 +93,14 @@ impl Controller {
     pub fn run(mut self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (replicas, interval) = (self.replicas.clone(), self.options.interval);
+            let usage = Box::pin(replicas.watch_usage(self.options.rebalances, self.options.group_bytes_max));
             // These run concurrently because copying accounts takes long.
             let work = async {
                 tokio::join!(
                     self.place_replicas(),
                     slots::move_slots(&replicas, interval),
                     Box::pin(replicas.bootstrap_without_founders()),
+                    usage,
                 )
             };
             // Cancel-safe: every step is recorded, and the next round of any controller completes it.
@@ -117,7 +130,13 @@ impl Controller {
             let observed = self.liveness.probe(&self.replicas, &known).await;
             self.warn_of_full_disks(&known, &observed);
             self.audit_if_due(&known).await?;
-            if self.is_converged(&known, &observed) && !may_end_rebalance(&known, &observed) {
+            // Neither may keep the rest of the round from repairing replicas.
+            let leaders = self.record_leaders(&known, &observed).await;
+            let splits = Box::pin(self.advance_splits(known.clone(), &observed)).await;
+            if let Err(error) = leaders.and(splits) {
+                tracing::debug!(%error, "failed to record a leader or to advance a split; retrying");
+            }
+            if self.is_converged(&known, &observed) && !self.may_end_rebalance(&known, &observed) {
                 return Ok(());
             }
         }
@@ -125,7 +144,7 @@ impl Controller {
             return self.bootstrap().await;
         };
         let observed = self.liveness.probe(&self.replicas, &topology).await;
-        if self.is_converged(&topology, &observed) && may_end_rebalance(&topology, &observed) {
+        if self.is_converged(&topology, &observed) && self.may_end_rebalance(&topology, &observed) {
             return self.submit(&Command::SetBalancing(false)).await;
         }
         self.mark_initialized(&topology).await;
@@ -141,17 +160,24 @@ impl Controller {
         let Some(topology) = self.replicas.read_topology().await? else {
             return Ok(());
         };
+        let shares = Shares::new(&topology, &observed.disks);
+        let percent = |node: Option<NodeId>| Some(shares.as_ref()?.used(node?).as_percent());
         for planned in plan(&topology, observed, &self.limits()) {
+            let group = topology.groups.get(&planned.group);
+            let from = group.and_then(|group| group.replicas.get(&planned.remove?).copied());
             tracing::info!(
                 group = planned.group.0,
                 add_on = planned.add_on.map(|node| node.0),
                 remove = planned.remove.map(|replica| replica.0),
                 reason = planned.reason.as_str(),
+                source_percent = percent(from),
+                target_percent = percent(planned.add_on),
                 "starting replica change"
             );
             let is_current = |now: &Topology| {
                 unchanged(
                     now.nodes == topology.nodes
+                        && now.layout == topology.layout
                         && (now.balancing, &now.sites) == (topology.balancing, &topology.sites),
                 )
             };
@@ -194,6 +220,17 @@ impl Controller {
             && !topology.nodes.values().any(is_lost)
             && plan(topology, observed, &self.limits()).is_empty()
             && plan_standbys(topology, observed, &self.limits()).is_empty()
+    }
+
+    /// Returns whether a rebalance is running, has nothing left that only waits, and has seen all nodes: each has announced its zone
+    /// and is reachable.
+    fn may_end_rebalance(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
+        topology.balancing
+            && !topology.layout.is_paused
+            && observed.unreachable.is_empty()
+            && topology.nodes.values().all(|node| node.disk.is_some())
+            && plan_ahead(topology, observed, &self.limits()).is_empty()
+            && !self.has_splits_ahead(topology, observed)
     }
 
     async fn bootstrap(&self) -> Result<(), StoreError> {
@@ -301,10 +338,4 @@ fn unchanged(holds: bool) -> Result<(), StoreError> {
     holds
         .then_some(())
         .ok_or(StoreError::unavailable("the topology has changed meanwhile"))
-}
-
-/// Returns whether a rebalance is running and has seen all nodes: each has announced its zone and is reachable.
-fn may_end_rebalance(topology: &Topology, observed: &NodeLiveness) -> bool {
-    let mut nodes = topology.nodes.values();
-    topology.balancing && observed.unreachable.is_empty() && nodes.all(|node| node.disk.is_some())
 }

@@ -35,6 +35,7 @@ mod standby;
 mod stats;
 mod takeover;
 mod topology_group;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU64, NonZeroUsize};
@@ -144,6 +145,7 @@ struct Inner {
     readiness: Mutex<Option<Readiness>>,
     certificates: OnceLock<CertificateSource>,
     backup_health: Mutex<Option<rpc::BackupHealth>>,
+    usage: Mutex<usage::UsageState>,
 }
 
 /// The small files of a node.
@@ -253,6 +255,7 @@ impl Replicas {
                 readiness: Mutex::default(),
                 certificates: OnceLock::new(),
                 backup_health: Mutex::default(),
+                usage: Mutex::default(),
             };
             Ok(Self {
                 inner: Arc::new(inner),

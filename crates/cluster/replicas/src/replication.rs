@@ -62,6 +62,9 @@ pub trait Replication: Send + Sync + 'static {
     /// whether it does. The group may be led elsewhere. Returns `false` at once if its standby is behind, and `true` if there is one site.
     async fn is_on_standby(&self, group: GroupId) -> bool;
 
+    /// Returns whether so many other voters of a group are out of disk space that no quorum can store a message.
+    async fn has_full_followers(&self, group: GroupId) -> bool;
+
     /// Commits an entry and returns the reply of `apply`. The entry is durable on a quorum when this returns.
     ///
     /// # Errors

@@ -1224,6 +1224,9 @@ pub struct GroupStatusResponse {
     /// Its node's free disk space is down to the reserve, so it rejects new mail.
     #[prost(bool, tag = "12")]
     pub lacks_room: bool,
+    /// Its node refuses message bodies at this moment. `lacks_room` begins earlier and ends later.
+    #[prost(bool, tag = "24")]
+    pub refuses_bodies: bool,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise 0.
     #[prost(uint64, tag = "20")]
     pub disk_stall_seconds: u64,
@@ -1418,6 +1421,62 @@ pub struct DiskSpaceResponse {
     /// The standbys on this node that are filled and keep up with their groups.
     #[prost(uint64, repeated, tag = "4")]
     pub current_standbys: ::prost::alloc::vec::Vec<u64>,
+    /// Absent from earlier versions.
+    #[prost(message, optional, tag = "5")]
+    pub layout: ::core::option::Option<LayoutReport>,
+}
+/// What a node tells the planners of leaders, replicas and splits.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LayoutReport {
+    /// The size of all its bodies before compression.
+    #[prost(uint64, tag = "1")]
+    pub body_bytes: u64,
+    /// Their size in the blob segments.
+    #[prost(uint64, tag = "2")]
+    pub live_bytes: u64,
+    /// The space that its replicas could take.
+    #[prost(uint64, tag = "3")]
+    pub capacity_bytes: u64,
+    /// The estimated size of the bodies whose slots have left, and that no sweep has removed yet.
+    #[prost(message, repeated, tag = "4")]
+    pub departed: ::prost::alloc::vec::Vec<GroupSize>,
+    /// The groups whose replica is catching up or lacks bodies.
+    #[prost(uint32, repeated, tag = "5")]
+    pub behind: ::prost::alloc::vec::Vec<u32>,
+    /// The mail in the groups that it leads, if the cluster splits groups.
+    #[prost(message, repeated, tag = "6")]
+    pub usage: ::prost::alloc::vec::Vec<UsageReport>,
+    #[prost(bool, tag = "7")]
+    pub has_failing_backups: bool,
+    /// Its `cluster.rebalance`.
+    #[prost(bool, tag = "8")]
+    pub rebalances: bool,
+    /// Its `cluster.group_bytes_max`.
+    #[prost(uint64, tag = "9")]
+    pub group_bytes_max: u64,
+}
+/// A leader's measurement of its group.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageReport {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// The number of slots that it held.
+    #[prost(uint32, tag = "2")]
+    pub slot_count: u32,
+    /// The slots that have mail.
+    #[prost(message, repeated, tag = "3")]
+    pub slots: ::prost::alloc::vec::Vec<SlotUsage>,
+    /// There is a backup, and it has no run with all these slots yet.
+    #[prost(bool, tag = "4")]
+    pub awaits_backup: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlotUsage {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    /// The quota usage of its accounts.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupSize {
@@ -1858,6 +1917,9 @@ pub struct NodeReport {
     /// Its last start was refused, because its data directory is an older copy.
     #[prost(bool, tag = "24")]
     pub is_outdated: bool,
+    /// Absent if not reported.
+    #[prost(message, optional, tag = "25")]
+    pub layout: ::core::option::Option<LayoutReport>,
 }
 /// The settings that must match on all storage nodes, but differ on one.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

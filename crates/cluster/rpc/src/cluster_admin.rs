@@ -58,6 +58,8 @@ pub struct NodeReport {
     pub diverged: Vec<GroupId>,
     /// Whether its last start was refused, because its data directory is an older copy.
     pub is_outdated: bool,
+    /// Its part of the planners' input; `None` if not reported.
+    pub layout: Option<crate::LayoutReport>,
 }
 
 /// The state of a replica.
@@ -158,7 +160,7 @@ messages! {
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
-        settings_mismatch, spare_bytes, diverged, is_outdated,
+        settings_mismatch, spare_bytes, diverged, is_outdated, layout,
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
@@ -225,6 +227,7 @@ mod tests {
             disk_at_reserve: reachable,
             diverged: vec![GroupId(2)],
             is_outdated: !reachable,
+            layout: reachable.then(layout),
             spare_bytes: reachable.then_some(1 << 40),
             disk_stall: Duration::from_secs(9),
             replicas,
@@ -273,6 +276,21 @@ mod tests {
                 (GroupId(3), NodeId(4)) => Ok(()),
                 _ => Err(StoreError::unavailable("no replica there")),
             }
+        }
+    }
+
+    fn layout() -> crate::LayoutReport {
+        let usage = crate::UsageReport {
+            group: GroupId(2),
+            slot_count: 4,
+            slots: vec![crate::SlotUsage { slot: 5, bytes: 6 }],
+            awaits_backup: true,
+        };
+        crate::LayoutReport {
+            capacity_bytes: 7,
+            departed: vec![(GroupId(2), 3)],
+            usage: vec![usage],
+            ..Default::default()
         }
     }
 

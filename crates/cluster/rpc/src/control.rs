@@ -47,6 +47,8 @@ pub struct GroupView {
     pub content_bytes: Option<u64>,
     /// Whether its node's free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
+    /// Whether its node refuses message bodies at this moment. `disk_at_reserve` begins earlier and ends later.
+    pub refuses_bodies: bool,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
     pub disk_stall: Duration,
     /// The certificate of its process that expires first; `None` if not reported.
@@ -116,6 +118,8 @@ pub struct DiskView {
     pub diverged: Vec<GroupId>,
     /// Its standbys that are filled and keep up with their groups.
     pub current_standbys: Vec<ReplicaId>,
+    /// `None` from earlier versions.
+    pub layout: Option<crate::LayoutReport>,
 }
 
 /// How far a replica has caught up.
@@ -335,7 +339,7 @@ messages! {
     GroupView => GroupStatusResponse {
         replica, leads, term, leader, members, changing, last_index, committed_index, applied_index, missing_blobs,
         content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership, recovery_point, fitness,
-        disk_stall => disk_stall_seconds as Seconds,
+        disk_stall => disk_stall_seconds as Seconds, refuses_bodies,
     };
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };
     MemberView => Member { replica, node, votes, matched_index, is_incoming, is_outgoing };
@@ -344,7 +348,7 @@ messages! {
     Bytes [history] => GroupHistoryResponse { history };
     bool [is_outdated] => ReportGenerationResponse { is_outdated };
     ReplicaProgress => ReplicaProgressResponse { replica, applied_index, checked_index, missing_blobs };
-    DiskView => DiskSpaceResponse { spare_bytes, groups, diverged, current_standbys };
+    DiskView => DiskSpaceResponse { spare_bytes, groups, diverged, current_standbys, layout };
     (GroupId, u64) [(group, content_bytes)] => GroupSize { group, content_bytes };
     () [()] => AddLearnerResponse {};
     () [()] => ChangeVotersResponse {};

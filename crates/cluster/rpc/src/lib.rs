@@ -23,6 +23,7 @@ mod cluster_admin;
 mod content;
 mod control;
 mod generated;
+mod layout_report;
 mod links;
 mod multiplexer;
 mod node;
@@ -47,6 +48,7 @@ pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
     ReplicaProgress,
 };
+pub use layout_report::{LayoutReport, SlotUsage, UsageReport};
 pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{

@@ -59,6 +59,9 @@ pub struct Directory {
     /// From feature level 13 on.
     #[prost(message, optional, tag = "22")]
     pub backup: ::core::option::Option<BackupState>,
+    /// From feature level 14 on.
+    #[prost(message, optional, tag = "23")]
+    pub layout: ::core::option::Option<LayoutState>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sites {
@@ -207,7 +210,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -296,6 +299,9 @@ pub mod command {
         /// Written from feature level 13 on.
         #[prost(message, tag = "35")]
         Backup(super::BackupStep),
+        /// From feature level 14 on.
+        #[prost(message, tag = "36")]
+        Layout(super::LayoutStep),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -602,6 +608,79 @@ pub mod backup_step {
         #[prost(uint64, tag = "10")]
         Finish(u64),
     }
+}
+/// What the controller and the operator have decided about the layout.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LayoutState {
+    #[prost(message, repeated, tag = "1")]
+    pub leaders: ::prost::alloc::vec::Vec<RecordedLeader>,
+    /// The groups that balancing leaves alone.
+    #[prost(uint32, repeated, tag = "2")]
+    pub pinned: ::prost::alloc::vec::Vec<u32>,
+    /// No optional move or split may start.
+    #[prost(bool, tag = "3")]
+    pub is_paused: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub splits: ::prost::alloc::vec::Vec<Split>,
+}
+/// The replica that should lead a group.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordedLeader {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub replica: u64,
+}
+/// Slots that move from a large group to a new one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Split {
+    #[prost(uint32, tag = "1")]
+    pub from: u32,
+    #[prost(uint32, tag = "2")]
+    pub to: u32,
+    #[prost(uint32, repeated, tag = "3")]
+    pub slots: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LayoutStep {
+    #[prost(oneof = "layout_step::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    pub kind: ::core::option::Option<layout_step::Kind>,
+}
+/// Nested message and enum types in `LayoutStep`.
+pub mod layout_step {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// The controller's choice.
+        #[prost(message, tag = "1")]
+        PreferLeader(super::LeaderChoice),
+        /// An operator's choice, which also pins the group.
+        #[prost(message, tag = "2")]
+        PinLeader(super::LeaderChoice),
+        #[prost(uint32, tag = "3")]
+        Unpin(u32),
+        #[prost(bool, tag = "4")]
+        SetPaused(bool),
+        #[prost(message, tag = "5")]
+        BeginSplit(super::NewSplit),
+        /// The split's new group.
+        #[prost(uint32, tag = "6")]
+        EndSplit(u32),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaderChoice {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub node: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewSplit {
+    #[prost(message, optional, tag = "1")]
+    pub split: ::core::option::Option<Split>,
+    /// The nodes of the new group's voters. The first leads it.
+    #[prost(uint64, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

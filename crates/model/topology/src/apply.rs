@@ -20,6 +20,7 @@ pub fn apply(topology: &mut Option<Topology>, command: Command) -> Result<Comman
             validate_initial(&bootstrapped)?;
             let bootstrapped = topology.insert(*bootstrapped);
             bootstrapped.epoch = Epoch(1);
+            bootstrapped.begin_recording_leaders();
             return Ok(done(bootstrapped, None));
         }
         (Some(_), Command::Bootstrap(_) | Command::Begin) => return Err(Rejection::Founded),
@@ -128,6 +129,7 @@ impl Topology {
                 // A claim declares that the backup's later changes are those of a copy.
                 self.is_rolled_back &= self.backup.claim == claim;
             }
+            Command::Layout(step) => self.step_layout(step)?,
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,
@@ -241,13 +243,7 @@ impl Topology {
         if self.next_group() != Some(id) {
             return Err(Rejection::Invalid);
         }
-        let host = self.nodes.get(&on).ok_or(Rejection::NoSuchNode)?;
-        if host.state != NodeState::Active {
-            return Err(Rejection::Occupied);
-        }
-        if self.is_remote(on) {
-            return Err(Rejection::RemoteNode);
-        }
+        self.check_takes_voters(on)?;
         let founder = self.next_replica;
         self.next_replica = ReplicaId(founder.0 + 1);
         let group = crate::Group {
@@ -256,6 +252,17 @@ impl Topology {
             ..crate::Group::default()
         };
         self.groups.insert(id, group);
+        Ok(())
+    }
+
+    pub(crate) fn check_takes_voters(&self, node: NodeId) -> Result<(), Rejection> {
+        let host = self.nodes.get(&node).ok_or(Rejection::NoSuchNode)?;
+        if host.state != NodeState::Active {
+            return Err(Rejection::Occupied);
+        }
+        if self.is_remote(node) {
+            return Err(Rejection::RemoteNode);
+        }
         Ok(())
     }
 
@@ -274,15 +281,8 @@ impl Topology {
             return Err(Rejection::NoSuchReplica);
         }
         match add_on {
-            Some(node) => {
-                let host = self.nodes.get(&node).ok_or(Rejection::NoSuchNode)?;
-                if host.state != NodeState::Active || group.on(node).is_some() {
-                    return Err(Rejection::Occupied);
-                }
-                if self.is_remote(node) {
-                    return Err(Rejection::RemoteNode);
-                }
-            }
+            Some(node) if group.on(node).is_some() => return Err(Rejection::Occupied),
+            Some(node) => self.check_takes_voters(node)?,
             None if remove.is_none() => return Err(Rejection::Invalid),
             None if group.replicas.len() == 1 => return Err(Rejection::LastReplica),
             None => {}
@@ -297,6 +297,9 @@ impl Topology {
         } else {
             reason
         };
+        if reason == ChangeReason::Order && self.records_layout() {
+            self.layout.pinned.insert(id);
+        }
         let group = self.group_mut(id)?;
         group.standbys.retain(|replica, _| Some(*replica) != promoted);
         group.filling.retain(|replica| Some(*replica) != promoted);
@@ -363,6 +366,7 @@ impl Topology {
             return Err(Rejection::FeatureLevel);
         }
         self.feature_level = level;
+        self.begin_recording_leaders();
         Ok(())
     }
 }

@@ -6,6 +6,7 @@
 mod api_tokens;
 mod backup_state;
 mod bucket_claim;
+mod layout;
 mod sites;
 
 use std::collections::BTreeMap;
@@ -137,6 +138,7 @@ impl From<&Topology> for proto::Directory {
             has_domain_links: topology.has_domain_links,
             takeover: topology.takeover.0,
             is_rolled_back: topology.is_rolled_back,
+            layout: layout::write(&topology.layout),
             backup: backup_state::write(&topology.backup),
             api_tokens: topology.api_tokens.values().map(Into::into).collect(),
             bucket_claim: bucket_claim::write(&topology.bucket_claim),
@@ -247,6 +249,7 @@ impl TryFrom<proto::Directory> for Topology {
             has_domain_links: wire.has_domain_links,
             takeover: Takeover(wire.takeover),
             is_rolled_back: wire.is_rolled_back,
+            layout: layout::read(&wire.layout.unwrap_or_default())?,
             backup: backup_state::read(&wire.backup.unwrap_or_default())?,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
             bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
@@ -394,6 +397,7 @@ impl From<&Command> for proto::Command {
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::TakeOver(number) => Kind::TakeOver(number.0),
             Command::MarkRolledBack => Kind::MarkRolledBack(true),
+            Command::Layout(step) => Kind::Layout(layout::write_step(step)),
             Command::Backup(step) => Kind::Backup(backup_state::write_step(step)),
             Command::ChangeSites(change) => Kind::ChangeSites(change.into()),
             Command::Reconcile(group, step) => Kind::Reconcile((*group, step).into()),
@@ -453,6 +457,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::MarkDomainsIndexed(_) => Self::MarkDomainsIndexed,
             Kind::TakeOver(number) => Self::TakeOver(Takeover(number)),
             Kind::MarkRolledBack(_) => Self::MarkRolledBack,
+            Kind::Layout(step) => Self::Layout(layout::read_step(step)?),
             Kind::Backup(step) => Self::Backup(backup_state::read_step(step)?),
             Kind::ChangeSites(change) => change.try_into()?,
             Kind::Reconcile(step) => step.try_into()?,

@@ -8,6 +8,7 @@ use mailstore::slots::{MoveId, SlotSet};
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
+use crate::layout::LayoutStep;
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 use crate::reconciliation::ReconciliationStep;
 use crate::sites::SiteChange;
@@ -111,6 +112,8 @@ pub enum Command {
     Reconcile(GroupId, ReconciliationStep),
     /// Changes [`Topology::backup`].
     Backup(BackupStep),
+    /// Changes [`Topology::layout`].
+    Layout(LayoutStep),
 }
 
 impl Command {
@@ -139,6 +142,7 @@ impl Command {
             | Self::ChangeStandbys(..)
             | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
             Self::Backup(_) => FeatureLevel::REMEDIES,
+            Self::Layout(_) => FeatureLevel::PLACEMENT,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

@@ -11,6 +11,7 @@ use mailstore::slots::MoveId;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupState;
 use crate::bucket_claim::BucketClaim;
+use crate::layout::LayoutState;
 use crate::moves::SlotMove;
 use crate::sites::Sites;
 use crate::slots::SlotMap;
@@ -70,7 +71,7 @@ impl FeatureLevel {
     pub const REMEDIES: Self = Self::EMAIL_EDITS;
     /// The same level: several standbys of a group, which replace its voters at once in a switchover.
     pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
-    /// The level of version 0.4.0. It stays open for new entries until that version is released.
+    /// Adds recorded leaders, placement by the used share of each disk, and splits. It stays open until version 0.4.0 is released.
     pub const PLACEMENT: Self = Self(14);
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::PLACEMENT;
@@ -125,6 +126,8 @@ pub struct Topology {
     pub sites: Sites,
     /// What it has yet to get from a backup, and whether it may write to its own.
     pub backup: BackupState,
+    /// The recorded leaders, pins and splits.
+    pub layout: LayoutState,
 }
 
 /// A storage node.

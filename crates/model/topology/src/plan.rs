@@ -1,37 +1,20 @@
 //! The placement planner: computes the changes that give every group its voters on live nodes in distinct zones.
 
+mod by_share;
+
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 
+use self::by_share::Purpose;
 use crate::command::Command;
+use crate::liveness::NodeLiveness;
 use crate::model::{ChangeReason, Group, NodeState, Topology};
-use crate::space::{DiskSpace, SpaceBudget};
-
-/// The liveness and disk space of nodes, which the topology does not record.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct NodeLiveness {
-    /// Unreachable nodes, and how long each has been unreachable.
-    pub unreachable: BTreeMap<NodeId, Duration>,
-    /// The disks of the nodes that report them.
-    pub disks: BTreeMap<NodeId, DiskSpace>,
-    /// The standbys that are filled and keep up with their groups; during a switchover, also such voters.
-    pub current_standbys: BTreeSet<ReplicaId>,
-}
-
-impl NodeLiveness {
-    /// Returns the same liveness with unlimited disks. What is planned only then is blocked by a lack of space.
-    #[must_use]
-    pub fn ignoring_space(&self) -> Self {
-        Self {
-            disks: BTreeMap::new(),
-            ..self.clone()
-        }
-    }
-}
+use crate::shares::{Share, Shares};
+use crate::space::SpaceBudget;
 
 /// Planner settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,30 +55,20 @@ impl From<PlannedChange> for Command {
 /// quorum.
 #[must_use]
 pub fn plan(topology: &Topology, observed: &NodeLiveness, limits: &PlanLimits) -> Vec<PlannedChange> {
-    let mut planner = Planner::new(topology, observed, limits);
-    // The most urgent first.
-    let goals = [
-        Planner::repair,
-        Planner::grow,
-        Planner::switch,
-        Planner::leave,
-        Planner::shrink,
-        Planner::spread,
-        Planner::balance,
-    ];
-    let mut planned = Vec::new();
-    for goal in goals {
-        for (id, group) in &topology.groups {
-            if planner.is_changeable(*id, group)
-                && let Some(change) = goal(&planner, *id, group)
-                && planner.is_within_limits(group, &change)
-            {
-                planner.record(group, &change);
-                planned.push(change);
-            }
-        }
-    }
-    planned
+    Planner::new(topology, observed, limits, Horizon::Now).plan()
+}
+
+/// Like [`plan`], with the changes that only wait for a pause to end, for slots to move or for voters to catch up.
+#[must_use]
+pub fn plan_ahead(topology: &Topology, observed: &NodeLiveness, limits: &PlanLimits) -> Vec<PlannedChange> {
+    Planner::new(topology, observed, limits, Horizon::Eventually).plan()
+}
+
+/// When the planned changes must be able to start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Horizon {
+    Now,
+    Eventually,
 }
 
 struct Planner<'a> {
@@ -108,12 +81,22 @@ struct Planner<'a> {
     changes: BTreeMap<NodeId, usize>,
     /// Standbys per node.
     standbys: BTreeMap<NodeId, usize>,
-    planned: BTreeSet<GroupId>,
+    planned: Vec<PlannedChange>,
     space: SpaceBudget,
+    /// `None` where replicas are counted instead.
+    shares: Option<Shares>,
+    horizon: Horizon,
+    /// The target number of voters, given the usable nodes.
+    voters_wanted: usize,
 }
 
 impl<'a> Planner<'a> {
-    fn new(topology: &'a Topology, observed: &'a NodeLiveness, limits: &'a PlanLimits) -> Self {
+    fn new(
+        topology: &'a Topology,
+        observed: &'a NodeLiveness,
+        limits: &'a PlanLimits,
+        horizon: Horizon,
+    ) -> Self {
         let mut planner = Self {
             topology,
             observed,
@@ -121,7 +104,10 @@ impl<'a> Planner<'a> {
             load: BTreeMap::new(),
             changes: BTreeMap::new(),
             standbys: BTreeMap::new(),
-            planned: BTreeSet::new(),
+            planned: Vec::new(),
+            shares: Shares::new(topology, &observed.disks),
+            horizon,
+            voters_wanted: 0,
             space: SpaceBudget::new(topology, &observed.disks),
         };
         for group in topology.groups.values() {
@@ -145,11 +131,66 @@ impl<'a> Planner<'a> {
                 *planner.changes.entry(*node).or_default() += 1;
             }
         }
+        let usable = topology.staying_nodes().filter(|node| !planner.is_gone(*node));
+        planner.voters_wanted = topology.voters_among(usable.count());
         planner
     }
 
-    fn load(&self, node: NodeId) -> usize {
+    /// Pursues the most urgent goals first.
+    fn plan(mut self) -> Vec<PlannedChange> {
+        for goal in [
+            Self::repair,
+            Self::grow,
+            Self::switch,
+            Self::leave,
+            Self::shrink,
+            Self::spread,
+        ] {
+            self.pursue(goal);
+        }
+        if self.shares.is_some() {
+            self.move_by_share(Purpose::Relief);
+            self.move_by_share(Purpose::Balance);
+        } else {
+            self.pursue(Self::balance);
+        }
+        self.planned
+    }
+
+    fn pursue(&mut self, goal: fn(&Self, GroupId, &Group) -> Option<PlannedChange>) {
+        for (id, group) in &self.topology.groups {
+            if self.is_changeable(*id, group)
+                && let Some(change) = goal(self, *id, group)
+                && self.is_within_limits(group, &change)
+            {
+                self.record(group, change);
+            }
+        }
+    }
+
+    fn count(&self, node: NodeId) -> usize {
         self.load.get(&node).copied().unwrap_or(0)
+    }
+
+    /// Orders nodes by their used shares, or else by their numbers of replicas.
+    fn load(&self, node: NodeId) -> (Option<Share>, usize) {
+        (
+            self.shares.as_ref().map(|shares| shares.load(node)),
+            self.count(node),
+        )
+    }
+
+    /// Likewise, for the target of a group's replica.
+    fn load_with(&self, node: NodeId, id: GroupId) -> (Option<Share>, usize) {
+        (
+            self.shares.as_ref().map(|shares| shares.load_with(node, id)),
+            self.count(node),
+        )
+    }
+
+    fn may_rebalance(&self) -> bool {
+        let is_paused = self.topology.layout.is_paused && self.horizon == Horizon::Now;
+        (self.topology.balancing || self.limits.balances) && !is_paused
     }
 
     fn state(&self, node: NodeId) -> NodeState {
@@ -177,7 +218,7 @@ impl<'a> Planner<'a> {
         group.change.is_none()
             && group.founder.is_none()
             && !self.topology.awaits_swap(group)
-            && !self.planned.contains(&id)
+            && !self.planned.iter().any(|change| change.group == id)
             && !self.topology.sites.reconciliation.lost.contains(&id)
             && answering.count() * 2 > group.replicas.len()
     }
@@ -205,30 +246,26 @@ impl<'a> Planner<'a> {
         let active = nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_gone(*node));
         let is_empty = |node: NodeId| group.standby_on(node).is_none();
         let has_room = |node: NodeId| !is_empty(node) || self.space.fits(id, node);
-        let open = active.filter(|node| group.on(*node).is_none() && has_room(*node));
-        let best = open.min_by_key(|node| {
-            let shared = self.shared(*node, group, leaving);
+        let mut open = Vec::from_iter(active.filter(|node| group.on(*node).is_none() && has_room(*node)));
+        let rank = |node: &NodeId| {
             (
                 is_empty(*node),
-                shared,
+                self.shared(*node, group, leaving),
                 self.is_unreachable(*node),
-                self.load(*node),
-                *node,
             )
-        });
-        best.filter(|node| !self.is_unreachable(*node))
-    }
-
-    /// Returns the target number of voters, given the usable nodes.
-    fn voters_wanted(&self) -> usize {
-        let usable = self
-            .topology
-            .primary_nodes()
-            .filter(|node| match self.state(*node) {
-                NodeState::Active | NodeState::Cordoned | NodeState::Drained => !self.is_gone(*node),
-                NodeState::Leaving | NodeState::Lost => false,
-            });
-        self.topology.voters_among(usable.count())
+        };
+        let best = open.iter().map(rank).min()?;
+        open.retain(|node| rank(node) == best && !self.is_unreachable(*node));
+        let Some(shares) = &self.shares else {
+            return open.into_iter().min_by_key(|node| self.count(*node));
+        };
+        let loads = Vec::from_iter(open.into_iter().map(|node| (shares.load_with(node, id), node)));
+        let staying = group
+            .replicas
+            .iter()
+            .filter(|(replica, _)| Some(**replica) != leaving);
+        self.topology
+            .emptiest(&loads, &Vec::from_iter(staying.map(|(_, node)| *node)))
     }
 
     fn replaced(
@@ -272,7 +309,7 @@ impl<'a> Planner<'a> {
     }
 
     fn grow(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
-        let missing = group.replicas.len() < self.voters_wanted();
+        let missing = group.replicas.len() < self.voters_wanted;
         let target = missing.then(|| self.target(id, group, None)).flatten()?;
         Some(PlannedChange {
             group: id,
@@ -286,8 +323,7 @@ impl<'a> Planner<'a> {
     fn shrink(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
         let wanted = usize::try_from(self.topology.voters).unwrap_or(usize::MAX);
         let leaves = |node: &NodeId| self.state(*node) == NodeState::Leaving;
-        let without_target =
-            group.replicas.values().any(leaves) && group.replicas.len() > self.voters_wanted();
+        let without_target = group.replicas.values().any(leaves) && group.replicas.len() > self.voters_wanted;
         if group.replicas.len() <= wanted && !without_target {
             return None;
         }
@@ -312,8 +348,12 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// Moves a replica to a zone with fewer replicas of its group.
+    /// Moves a replica to a zone with fewer replicas of its group, even if the group is pinned.
     fn spread(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
+        let mut replicas = group.replicas.iter();
+        if replicas.all(|(replica, node)| self.shared(*node, group, Some(*replica)) == 0) {
+            return None;
+        }
         self.rebalanced(id, group, |replica, from, to| {
             let shared = |node| self.shared(node, group, Some(replica));
             // A node without a zone may only be waiting for its setting.
@@ -323,9 +363,12 @@ impl<'a> Planner<'a> {
 
     /// Moves a replica to a node that has at least two fewer, unless more replicas of its group would share a zone.
     fn balance(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
+        if self.topology.layout.pinned.contains(&id) {
+            return None;
+        }
         self.rebalanced(id, group, |replica, from, to| {
             let shared = |node| self.shared(node, group, Some(replica));
-            self.load(from) >= self.load(to) + 2 && shared(to) <= shared(from)
+            self.count(from) >= self.count(to) + 2 && shared(to) <= shared(from)
         })
     }
 
@@ -336,7 +379,7 @@ impl<'a> Planner<'a> {
         group: &Group,
         is_better: impl Fn(ReplicaId, NodeId, NodeId) -> bool,
     ) -> Option<PlannedChange> {
-        if !self.topology.balancing && !self.limits.balances || self.topology.is_switching(group) {
+        if !self.may_rebalance() || self.topology.is_switching(group) {
             return None;
         }
         let nodes = self.topology.primary_nodes();
@@ -352,7 +395,12 @@ impl<'a> Planner<'a> {
         let better = moves.filter(|(replica, from, to)| is_better(*replica, *from, *to));
         let (replica, _, to) = better.min_by_key(|(replica, from, to)| {
             let shared = self.shared(*to, group, Some(*replica));
-            (Reverse((self.load(*from), *replica)), shared, self.load(*to), *to)
+            (
+                Reverse((self.load(*from), *replica)),
+                shared,
+                self.load_with(*to, id),
+                *to,
+            )
         })?;
         Some(PlannedChange {
             group: id,
@@ -377,14 +425,21 @@ impl<'a> Planner<'a> {
         })
     }
 
-    fn record(&mut self, group: &Group, change: &PlannedChange) {
-        self.planned.insert(change.group);
-        for node in Self::touched(group, change) {
+    fn record(&mut self, group: &Group, change: PlannedChange) {
+        debug_assert!(
+            self.is_changeable(change.group, group),
+            "one change of a group at a time"
+        );
+        self.planned.push(change);
+        for node in Self::touched(group, &change) {
             *self.changes.entry(node).or_default() += 1;
         }
         if let Some(node) = change.add_on {
             if group.standby_on(node).is_none() {
                 self.space.reserve(change.group, node);
+                if let Some(shares) = &mut self.shares {
+                    shares.add(change.group, node);
+                }
             }
             *self.load.entry(node).or_default() += 1;
         }
@@ -393,6 +448,9 @@ impl<'a> Planner<'a> {
             left.filter(|_| change.add_on.is_some_and(|node| group.standby_on(node).is_some()))
         {
             *self.standbys.entry(*node).or_default() += 1;
+        }
+        if let Some((shares, node)) = self.shares.as_mut().zip(left) {
+            shares.remove(change.group, *node);
         }
         if let Some(load) = left.and_then(|node| self.load.get_mut(node)) {
             *load = load.saturating_sub(1);

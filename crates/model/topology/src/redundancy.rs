@@ -8,6 +8,7 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 
 use crate::model::{Group, NodeState, Topology};
+use crate::shares::Share;
 
 impl Group {
     /// Returns the replicas that vote now. Unlike [`Group::voters`], this leaves out a replica that is being added and
@@ -80,7 +81,25 @@ impl Topology {
         near.filter(|other| self.zone(**other) == Some(zone)).count()
     }
 
-    fn staying_nodes(&self) -> impl Iterator<Item = NodeId> {
+    /// Returns the candidate with the lowest share. Among nearly equal ones, it is the one that has the fewest groups in common with
+    /// `others`, so that the work of a failed node spreads widely.
+    pub(crate) fn emptiest(&self, candidates: &[(Share, NodeId)], others: &[NodeId]) -> Option<NodeId> {
+        let (lowest, _) = candidates.iter().min()?;
+        let mut common = BTreeMap::<NodeId, usize>::new();
+        for group in self.groups.values() {
+            let count = others.iter().filter(|node| group.on(**node).is_some()).count();
+            for node in group.replicas.values().filter(|_| count > 0) {
+                *common.entry(*node).or_default() += count;
+            }
+        }
+        let equal = candidates
+            .iter()
+            .filter(|(share, _)| *share <= lowest.with_tolerance());
+        let (_, node) = equal.min_by_key(|(share, node)| (common.get(node), *share, *node))?;
+        Some(*node)
+    }
+
+    pub(crate) fn staying_nodes(&self) -> impl Iterator<Item = NodeId> {
         let staying = self.nodes.iter().filter(|(_, node)| match node.state {
             NodeState::Active | NodeState::Cordoned | NodeState::Drained => node.site == self.sites.primary,
             NodeState::Leaving | NodeState::Lost => false,

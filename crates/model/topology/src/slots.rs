@@ -1,5 +1,7 @@
 //! Maps slots to groups.
 
+use std::collections::BTreeMap;
+
 use mailstore::ids::SLOT_COUNT;
 use mailstore::{GroupId, Slot};
 
@@ -83,6 +85,18 @@ impl SlotMap {
         groups.sort_unstable();
         groups.dedup();
         groups
+    }
+
+    /// Returns how many slots each group holds that has any.
+    #[must_use]
+    pub fn counts(&self) -> BTreeMap<GroupId, usize> {
+        let mut counts = BTreeMap::new();
+        for run in self.groups.chunk_by(GroupId::eq) {
+            if let Some(group) = run.first() {
+                *counts.entry(*group).or_default() += run.len();
+            }
+        }
+        counts
     }
 
     /// Returns how many slots a group holds.

@@ -7,6 +7,7 @@ use mailstore::ids::NodeId;
 
 use crate::model::{Group, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
+use crate::splits::Split;
 
 /// A replica's tables, snapshots and log are estimated as the size of its bodies divided by this.
 const METADATA_SHARE: u64 = 8;
@@ -18,6 +19,43 @@ pub struct DiskSpace {
     pub spare_bytes: u64,
     /// The size of the bodies that it stores for each group, before compression.
     pub groups: Vec<(GroupId, u64)>,
+    /// `None` if the node's version does not report it.
+    pub usage: Option<DiskUsage>,
+}
+
+/// What a node's bodies take of its disk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct DiskUsage {
+    /// The size of all its bodies before compression.
+    pub body_bytes: u64,
+    /// Their size in the blob segments.
+    pub live_bytes: u64,
+    /// The space that its replicas could take. What other programs use is not part of it.
+    pub capacity_bytes: u64,
+}
+
+impl DiskUsage {
+    /// Returns the usage of a disk with segments of this total size, and this much free space above the reserve.
+    #[must_use]
+    pub fn new(body_bytes: u64, live_bytes: u64, segment_bytes: u64, spare_bytes: u64) -> Self {
+        let capacity_bytes = (segment_bytes + live_bytes / METADATA_SHARE).saturating_add(spare_bytes);
+        Self {
+            body_bytes,
+            live_bytes,
+            capacity_bytes,
+        }
+    }
+
+    /// Returns the space that its replicas take, without bodies of this size that only await their sweep.
+    #[must_use]
+    pub fn used_bytes(&self, departed_bytes: u64) -> u64 {
+        let bytes = scaled(
+            self.live_bytes,
+            self.body_bytes.saturating_sub(departed_bytes),
+            self.body_bytes,
+        );
+        bytes + bytes / METADATA_SHARE
+    }
 }
 
 /// The space that each node has left once its replicas and the slot moves in progress are complete.
@@ -36,9 +74,21 @@ impl SpaceBudget {
             spare_bytes: BTreeMap::new(),
         };
         let mut stored = BTreeMap::new();
+        // One ratio for the whole cluster keeps a group's size the same wherever it moves.
+        let usages = disks
+            .values()
+            .filter_map(|disk| disk.usage)
+            .filter(|_| topology.records_layout());
+        let live: u64 = usages.clone().map(|usage| usage.live_bytes).sum();
+        let bodies: u64 = usages.map(|usage| usage.body_bytes).sum();
         for (node, disk) in disks {
             budget.spare_bytes.insert(*node, disk.spare_bytes);
             for (group, bytes) in &disk.groups {
+                let bytes = if bodies == 0 {
+                    *bytes
+                } else {
+                    scaled(*bytes, live, bodies)
+                };
                 let bytes = bytes.saturating_add(bytes / METADATA_SHARE);
                 stored.insert((*group, *node), bytes);
                 budget.group_bytes.insert(*group, budget.size(*group).max(bytes));
@@ -53,36 +103,73 @@ impl SpaceBudget {
         let open = topology
             .moves
             .values()
-            .filter(|moved| moved.outcome == MoveOutcome::Open);
+            .filter(|moved| moved.outcome == MoveOutcome::Open && !is_batch(topology, moved));
         for moved in open {
             let bytes = budget.size_of_move(topology, moved);
             for node in target_nodes(topology, moved) {
                 budget.subtract(node, bytes);
             }
         }
+        for (to, split) in &topology.layout.splits {
+            let bytes = budget.size_left(topology, split);
+            for node in topology.groups.get(to).into_iter().flat_map(hosts) {
+                budget.subtract(node, bytes);
+            }
+        }
         budget
+    }
+
+    /// Returns the size of a replica of each group once the splits in progress have ended.
+    pub(crate) fn sizes_after_splits(&self, topology: &Topology) -> BTreeMap<GroupId, u64> {
+        let mut sizes = self.group_bytes.clone();
+        for (to, split) in &topology.layout.splits {
+            sizes.insert(
+                split.from,
+                self.size(split.from) - self.size_left(topology, split),
+            );
+            // The new group already stores a part of the open batch, so a sum would count that twice.
+            let all = self.size_of_slots(topology, split.from, split.slots.len());
+            sizes.insert(
+                *to,
+                all.clamp(self.size(*to), self.size(*to) + self.size_left(topology, split)),
+            );
+        }
+        sizes
     }
 
     /// Returns a node on which the mail of a slot move does not fit, if the topology does not have the move yet.
     #[must_use]
     pub fn overflowed_by(&self, topology: &Topology, moved: &SlotMove) -> Option<NodeId> {
-        let bytes = self.size_of_move(topology, moved);
-        let is_full = |node: &NodeId| self.spare_bytes.get(node).is_some_and(|spare| bytes >= *spare);
-        target_nodes(topology, moved).find(is_full)
+        // A split has reserved the space for its batches.
+        let bytes = if is_batch(topology, moved) {
+            0
+        } else {
+            self.size_of_move(topology, moved)
+        };
+        target_nodes(topology, moved).find(|node| !self.has_room(*node, bytes))
+    }
+
+    fn size_of_move(&self, topology: &Topology, moved: &SlotMove) -> u64 {
+        self.size_of_slots(topology, moved.from, moved.slots.len())
+    }
+
+    pub(crate) fn size_left(&self, topology: &Topology, split: &Split) -> u64 {
+        self.size_of_slots(topology, split.from, topology.slots_left(split).count())
     }
 
     /// Assumes that the source's mail is spread evenly over its slots. Its own copy is only freed by a later sweep.
-    fn size_of_move(&self, topology: &Topology, moved: &SlotMove) -> u64 {
-        let held = topology.slots.count(moved.from).max(1) as u128;
-        let bytes = u128::from(self.size(moved.from)) * moved.slots.len() as u128 / held;
-        u64::try_from(bytes).unwrap_or(u64::MAX)
+    pub(crate) fn size_of_slots(&self, topology: &Topology, from: GroupId, slots: usize) -> u64 {
+        scaled(self.size(from), slots as u64, topology.slots.count(from) as u64)
     }
 
     /// Returns whether a new replica of the group fits on the node. It does if the node's version reports no space.
     #[must_use]
     pub fn fits(&self, group: GroupId, node: NodeId) -> bool {
-        let spare = self.spare_bytes.get(&node);
-        spare.is_none_or(|spare| self.size(group) < *spare)
+        self.has_room(node, self.size(group))
+    }
+
+    pub(crate) fn has_room(&self, node: NodeId, bytes: u64) -> bool {
+        self.spare_bytes.get(&node).is_none_or(|spare| bytes < *spare)
     }
 
     /// Reserves the space for a new replica.
@@ -90,7 +177,9 @@ impl SpaceBudget {
         self.subtract(node, self.size(group));
     }
 
-    fn size(&self, group: GroupId) -> u64 {
+    /// Returns the space that a replica of the group takes.
+    #[must_use]
+    pub fn size(&self, group: GroupId) -> u64 {
         self.group_bytes.get(&group).copied().unwrap_or(0)
     }
 
@@ -101,12 +190,24 @@ impl SpaceBudget {
     }
 }
 
+/// Returns `value * numerator / denominator`, where a denominator of zero counts as one.
+pub(crate) fn scaled(value: u64, numerator: u64, denominator: u64) -> u64 {
+    let exact = u128::from(value) * u128::from(numerator) / u128::from(denominator.max(1));
+    u64::try_from(exact).unwrap_or(u64::MAX)
+}
+
+/// Returns whether a slot move is part of a split.
+fn is_batch(topology: &Topology, moved: &SlotMove) -> bool {
+    let split = topology.layout.splits.get(&moved.to);
+    split.is_some_and(|split| moved.slots.iter().all(|slot| split.slots.contains(slot)))
+}
+
 fn target_nodes(topology: &Topology, moved: &SlotMove) -> impl Iterator<Item = NodeId> {
     topology.groups.get(&moved.to).into_iter().flat_map(hosts)
 }
 
 /// Returns the nodes that hold a group once its change has finished.
-fn hosts(group: &Group) -> impl Iterator<Item = NodeId> {
+pub(crate) fn hosts(group: &Group) -> impl Iterator<Item = NodeId> {
     group
         .voters()
         .into_values()

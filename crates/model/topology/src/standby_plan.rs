@@ -9,8 +9,10 @@ use std::collections::BTreeMap;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 
+use crate::liveness::NodeLiveness;
 use crate::model::{Group, NodeState, Topology};
-use crate::plan::{NodeLiveness, PlanLimits};
+use crate::plan::PlanLimits;
+use crate::shares::{Share, Shares};
 use crate::space::SpaceBudget;
 use crate::standbys::StandbyChange;
 
@@ -52,6 +54,8 @@ struct StandbyPlanner<'a> {
     balances: bool,
     hosts: BTreeMap<NodeId, Host>,
     space: SpaceBudget,
+    /// `None` where standbys are counted instead.
+    shares: Option<Shares>,
 }
 
 impl<'a> StandbyPlanner<'a> {
@@ -76,6 +80,11 @@ impl<'a> StandbyPlanner<'a> {
             balances: (topology.balancing || limits.balances) && topology.switching_groups().is_empty(),
             hosts,
             space: SpaceBudget::new(topology, &observed.disks),
+            shares: topology
+                .sites
+                .standby
+                .as_ref()
+                .and_then(|_| Shares::new(topology, &observed.disks)),
         }
     }
 
@@ -123,11 +132,11 @@ impl<'a> StandbyPlanner<'a> {
             (
                 !current.contains(replica),
                 self.topology.in_zone_of(**node, &nodes).max(1),
-                self.host(**node).standbys,
+                self.load(**node),
                 Reverse(**replica),
             )
         })?;
-        self.hosts.entry(*node).or_default().standbys -= 1;
+        self.vacate(id, *node);
         Some(StandbyChange::Drop(*dropped))
     }
 
@@ -183,6 +192,21 @@ impl<'a> StandbyPlanner<'a> {
         self.hosts.get(&node).copied().unwrap_or_default()
     }
 
+    /// Orders nodes by their used shares, or else by their numbers of standbys.
+    fn load(&self, node: NodeId) -> (Option<Share>, usize) {
+        (
+            self.shares.as_ref().map(|shares| shares.load(node)),
+            self.host(node).standbys,
+        )
+    }
+
+    fn vacate(&mut self, id: GroupId, node: NodeId) {
+        self.hosts.entry(node).or_default().standbys -= 1;
+        if let Some(shares) = &mut self.shares {
+            shares.remove(id, node);
+        }
+    }
+
     fn is_current(&self, replica: ReplicaId) -> bool {
         self.observed.current_standbys.contains(&replica)
     }
@@ -221,8 +245,14 @@ impl<'a> StandbyPlanner<'a> {
                     && group.standby_on(*node).is_none()
                     && self.space.fits(id, *node)
             });
-        let node =
-            open.min_by_key(|node| (self.topology.in_zone_of(*node, others), self.host(*node).standbys))?;
+        let node = open.min_by_key(|node| {
+            let share = self.shares.as_ref().map(|shares| shares.load_with(*node, id));
+            (
+                self.topology.in_zone_of(*node, others),
+                share,
+                self.host(*node).standbys,
+            )
+        })?;
         (self.host(node).fills < FILLS_PER_NODE_MAX).then_some(node)
     }
 
@@ -231,22 +261,29 @@ impl<'a> StandbyPlanner<'a> {
         host.standbys += 1;
         host.fills += 1;
         self.space.reserve(id, node);
+        if let Some(shares) = &mut self.shares {
+            shares.add(id, node);
+        }
         StandbyChange::Add(node)
     }
 
-    /// Adds a successor for the standby on the busiest node, if another has at least two fewer, and is in no more crowded zone.
+    /// Adds a successor for the standby on the fullest node, if another is clearly emptier, and is in no more crowded zone.
     fn balance(&mut self, id: GroupId, group: &Group, nodes: &[NodeId]) -> Option<StandbyChange> {
-        if !self.balances || self.has_surplus {
+        if !self.balances || self.has_surplus || self.topology.layout.is_paused {
             return None;
         }
-        let from = *nodes.iter().max_by_key(|node| self.host(**node).standbys)?;
+        let from = *nodes.iter().max_by_key(|node| self.load(**node))?;
         let others = Vec::from_iter(nodes.iter().copied().filter(|node| *node != from));
         let to = self.target(id, group, &others)?;
         let shared = |node| self.topology.in_zone_of(node, &others);
-        if self.host(from).standbys < self.host(to).standbys + 2 || shared(to) > shared(from) {
+        let helps = match &self.shares {
+            Some(shares) => shares.relieves(id, from, to) || shares.balances(id, from, to),
+            None => self.host(from).standbys >= self.host(to).standbys + 2,
+        };
+        if !helps || shared(to) > shared(from) {
             return None;
         }
-        self.hosts.entry(from).or_default().standbys -= 1;
+        self.vacate(id, from);
         Some(self.place(id, to))
     }
 }

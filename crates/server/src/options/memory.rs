@@ -31,6 +31,9 @@ const VIEW_MESSAGES_MIN: u64 = 10_000;
 const HASH_THREADS_MIN: u64 = 2;
 const LOGINS_MIN: u64 = 10_000;
 
+/// The log cache of 128 replicas.
+const LOG_CACHE_BYTES_MAX: u64 = 64 * MIB;
+
 /// Memory of one entry in the login cache.
 const LOGIN_BYTES: u64 = 128;
 /// Memory of one message in a mailbox view.
@@ -76,7 +79,8 @@ impl MemoryBudget {
         let (engine_bytes, cache_factor) = engine_memory(settings.storage.engine);
         let base = PROCESS_BYTES + storage * (STORAGE_BYTES + engine_bytes);
         let hash_threads = hash_threads(settings, bytes, cpus);
-        let fixed = base + storage * hashing_and_log_bytes(settings, hash_threads);
+        let hashing = settings.auth.argon2_memory.bytes() * u64::from(hash_threads);
+        let fixed = base + storage * (hashing + log_cache_bytes(bytes));
         let sixteenth = bytes.saturating_sub(fixed) / 16;
         let [tables, summaries, buffers, views] = match (storage, proxy) {
             (1, 1) => [4, 1, 2, 1],
@@ -118,6 +122,11 @@ impl MemoryBudget {
             planned: fixed + storage * of_storage + proxy * of_proxy,
             available: limits.cgroup_bytes.unwrap_or(limits.machine_bytes),
         }
+    }
+
+    /// Returns the memory for the newest log entries of all replicas.
+    pub fn log_cache(&self) -> ByteSize {
+        ByteSize::new(log_cache_bytes(self.bytes.bytes()))
     }
 
     /// Returns why the process cannot work within the budget.
@@ -212,9 +221,9 @@ fn hash_threads(settings: &Settings, budget_bytes: u64, cpus: u64) -> u32 {
         .unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
 }
 
-fn hashing_and_log_bytes(settings: &Settings, hash_threads: u32) -> u64 {
-    let hashing = settings.auth.argon2_memory.bytes() * u64::from(hash_threads);
-    hashing + u64::from(settings.storage.groups) * WalOptions::default().cache_bytes_per_group as u64
+/// The replicas of a node share this, however many it has.
+fn log_cache_bytes(budget: u64) -> u64 {
+    (budget / 256).clamp(WalOptions::default().cache_bytes_max as u64, LOG_CACHE_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -70,6 +70,7 @@ pub fn wal(settings: &Settings) -> WalOptions {
     WalOptions {
         segment_bytes: settings.storage.wal_segment_bytes.bytes(),
         batch_bytes_max: settings.storage.wal_batch_bytes_max.as_usize(),
+        cache_bytes_max: MemoryBudget::of(settings).log_cache().as_usize(),
         ..WalOptions::default()
     }
 }
@@ -159,6 +160,7 @@ pub fn controller(settings: &Settings, founding: Option<Box<Topology>>) -> Contr
         node_gone_after: settings.cluster.node_gone_after,
         changes_per_node_max: CHANGES_PER_NODE_MAX,
         rebalances: settings.cluster.rebalance,
+        group_bytes_max: settings.cluster.group_bytes_max.bytes(),
         initial_topology: founding,
     }
 }

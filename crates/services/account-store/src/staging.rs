@@ -100,13 +100,13 @@ impl AccountStore {
         self.check_free_space(group).await
     }
 
-    /// Checks that the disk is above its reserve.
+    /// Checks that this node's disk is above its reserve, and those of a quorum of the group.
     ///
     /// # Errors
     /// [`StoreError::NoSpace`] only from the group's leader, because routers do not retry it. A follower with a full disk
     /// returns [`StoreError::NotLeader`] like any other.
     pub async fn check_free_space(&self, group: GroupId) -> Result<(), StoreError> {
-        if !self.content_store().is_full() {
+        if !self.content_store().is_full() && !self.replication().has_full_followers(group).await {
             return Ok(());
         }
         self.replication().read_barrier(group).await?;

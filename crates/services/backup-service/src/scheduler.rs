@@ -168,6 +168,7 @@ impl BackupAgent {
             none => none.insert(self.open_archive(id, group).await?),
         };
         archive.take(&source).await?;
+        self.replicas.publish_saved_index(id, archive.covered_index());
         // A file that keeps its wrong time must not hold up new mail.
         let start_index = self
             .boot_indexes

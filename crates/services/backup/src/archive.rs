@@ -160,6 +160,12 @@ impl LogArchive {
         run.map(|run| run.ended)
     }
 
+    /// Returns the log index up to which every account that moved in is in a run; `None` if a run is needed.
+    #[must_use]
+    pub fn covered_index(&self) -> Option<u64> {
+        self.last_run().map(|_| self.taken.index)
+    }
+
     /// Returns whether the timeline has a run that its entries can be applied to.
     #[must_use]
     pub fn has_run(&self) -> bool {

@@ -71,7 +71,7 @@ impl Membership {
 
     async fn restore_group(&self, group: GroupId, topology: &Topology) {
         // `site finish` gives up whatever the backup lacks.
-        let may_be_empty = topology.sites.salvage_since.is_none();
+        let may_be_empty = topology.sites.salvage_since.is_none() || topology.awaits_first_batch(group);
         let restored = async {
             let as_of = self
                 .node

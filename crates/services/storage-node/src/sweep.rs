@@ -1,5 +1,6 @@
 //! The sweep: reconciles the stored blobs with the rows, one group at a time.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mailstore::{BlobId, GroupId, StoreError};
@@ -53,6 +54,8 @@ impl Node {
     /// Sweeps each group in its turn, and all at once while the disk is short of space. Never returns; an interrupted
     /// turn is repeated after the next start.
     pub(crate) async fn sweep_in_turns(&self) {
+        let mut slot_counts = BTreeMap::new();
+        self.sweep_departures(&mut slot_counts).await;
         tokio::time::sleep(POLL_INTERVAL).await;
         let period = sweep_period(self.options.blob_grace);
         let mut schedule = GroupSchedule::load(&self.store, BackgroundJob::Sweep, period).await;
@@ -68,11 +71,36 @@ impl Node {
                 self.reconcile_content().await;
                 all_swept = Some(Instant::now());
             }
+            self.sweep_departures(&mut slot_counts).await;
             while let Some(group) = schedule.take_due() {
                 self.sweep_with_retries(group).await;
                 schedule.save().await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Frees the space of the replicas and slots that have left since `slot_counts` was last updated here.
+    async fn sweep_departures(&self, slot_counts: &mut BTreeMap<GroupId, usize>) {
+        let Some(topology) = self.store.replication().known_topology() else {
+            return;
+        };
+        let groups = self.store.replication().groups();
+        if slot_counts.keys().any(|group| !groups.contains(group)) {
+            slot_counts.retain(|group, _| groups.contains(group));
+            self.remove_departed_groups().await;
+        }
+        let current = topology.slots.counts();
+        // A source keeps its rows until the move is closed.
+        for group in groups
+            .into_iter()
+            .filter(|group| !topology.is_moving_slots(*group))
+        {
+            let count = current.get(&group).copied().unwrap_or(0);
+            if slot_counts.insert(group, count) > Some(count) {
+                tracing::info!(group = group.0, "slots have left a group; sweeping it");
+                self.sweep_with_retries(group).await;
+            }
         }
     }
 

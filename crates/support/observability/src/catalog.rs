@@ -388,6 +388,33 @@ pub const METRICS: &[Metric] = &[
         "Replica changes and slot moves in progress. Reported by the leader of group 0, and 0 on other \
          nodes.",
     ),
+    gauge(
+        "facteur_layout_paused",
+        &[],
+        "1 after `facteur layout pause`, while no balancing move or split starts. Reported by the leader of group 0, and 0 on \
+         other nodes.",
+    ),
+    gauge(
+        "facteur_splits",
+        &[],
+        "Splits in progress. Reported by the leader of group 0, and 0 on other nodes.",
+    ),
+    in_seconds(gauge(
+        "facteur_split_stall",
+        &[],
+        "Longest time since a split in progress began or moved a batch, not counting a pause. Reported by the leader of \
+         group 0, and 0 on other nodes.",
+    )),
+    in_bytes(gauge(
+        "facteur_disk_replicas",
+        &[],
+        "Estimated disk space of this node's replicas, without garbage.",
+    )),
+    in_bytes(gauge(
+        "facteur_disk_capacity",
+        &[],
+        "Disk space that this node's replicas could take: theirs, the garbage, and the free space above the reserve.",
+    )),
     counter(
         "facteur_leader_changes",
         &[],

@@ -66,6 +66,9 @@ impl Agreement {
 
 /// Returns what keeps the cluster from being at rest with all its voters, if anything.
 pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
+    if !topology.layout.splits.is_empty() {
+        return Some(format!("{} splits did not end", topology.layout.splits.len()));
+    }
     if !topology.moves.is_empty() {
         return Some(format!("{} slot moves did not end", topology.moves.len()));
     }

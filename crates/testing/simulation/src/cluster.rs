@@ -83,6 +83,8 @@ pub struct ClusterOptions {
     pub has_jmap: bool,
     /// Whether half of the machines form a second site, whose link fails and to which the operator switches over.
     pub has_sites: bool,
+    /// Whether the cluster balances itself, and splits groups at a tiny limit.
+    pub has_splits: bool,
     /// Whether one long fault replaces the short ones, and further users must be served throughout.
     pub checks_service: bool,
     /// A scripted fault scenario that replaces the random one.
@@ -108,6 +110,7 @@ impl ClusterOptions {
             has_queues: false,
             has_jmap: false,
             has_sites: false,
+            has_splits: false,
             checks_service: false,
             script: None,
             mutation: None,
@@ -200,10 +203,43 @@ pub(crate) struct ClusterRun {
     watched: Vec<(String, Watched)>,
 }
 
+fn configure_machines(world: &mut World, options: &ClusterOptions, bucket: Option<&SimBucket>) {
+    let has_operator = options.moves == Moves::Everything;
+    for (index, name) in world.names().to_vec().into_iter().enumerate() {
+        let machine = world.machine_mut(&name);
+        machine.options.site = (options.has_sites && index >= SITE_MACHINES).then(|| SECOND_SITE.to_owned());
+        if options.has_splits {
+            // The limit decides how early in the run the groups split.
+            machine.options.group_bytes_max = 1 << (options.seed % 4 * 4);
+        }
+        machine.mutation = options.mutation;
+        machine.options.groups.quiesce_after = QUIESCE_AFTER;
+        if let Some(bucket) = bucket {
+            bucket.set_state(BucketState::Flaky);
+            offload::enable(
+                &bucket.seen_by(&machine.name),
+                &mut machine.options.node,
+                options.mutation,
+            );
+            machine.options.gives_offload_commands = machine.name == "node-1";
+        } else if has_operator
+            && !options.has_queues
+            && !options.has_sites
+            && !options.has_jmap
+            && !options.has_splits
+        {
+            // A fixed level, so that a recorded seed still replays its upgrade when a release adds a level.
+            machine.options.feature_level = FeatureLevel::BORDERS;
+        }
+        if has_operator && options.seed % 4 == 3 {
+            machine.options.node_gone_after = NODE_GONE_AFTER;
+        }
+    }
+}
+
 impl ClusterRun {
     fn new(options: &ClusterOptions, history: Arc<Mutex<History>>) -> Self {
         let mut random = Random::new(options.seed);
-        let has_operator = options.moves == Moves::Everything;
         let mut world = World::new(&WorldOptions {
             machines: options.machines,
             founders: options.founders,
@@ -212,8 +248,12 @@ impl ClusterRun {
             } else {
                 2
             },
-            has_topology: options.moves != Moves::Nothing || options.has_bucket || options.has_queues,
+            has_topology: options.moves != Moves::Nothing
+                || options.has_bucket
+                || options.has_queues
+                || options.has_splits,
             has_slot_blocks: options.has_sites
+                || options.has_splits
                 || options.has_bucket
                 || options.has_queues
                 || options.checks_service,
@@ -229,28 +269,7 @@ impl ClusterRun {
         if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
             bucket.echo_writes();
         }
-        for (index, name) in world.names().to_vec().into_iter().enumerate() {
-            let machine = world.machine_mut(&name);
-            machine.options.site =
-                (options.has_sites && index >= SITE_MACHINES).then(|| SECOND_SITE.to_owned());
-            machine.mutation = options.mutation;
-            machine.options.groups.quiesce_after = QUIESCE_AFTER;
-            if let Some(bucket) = &bucket {
-                bucket.set_state(BucketState::Flaky);
-                offload::enable(
-                    &bucket.seen_by(&machine.name),
-                    &mut machine.options.node,
-                    options.mutation,
-                );
-                machine.options.gives_offload_commands = machine.name == "node-1";
-            } else if has_operator && !options.has_queues && !options.has_sites && !options.has_jmap {
-                // A fixed level, so that a recorded seed still replays its upgrade when a release adds a level.
-                machine.options.feature_level = FeatureLevel::BORDERS;
-            }
-            if has_operator && options.seed % 4 == 3 {
-                machine.options.node_gone_after = NODE_GONE_AFTER;
-            }
-        }
+        configure_machines(&mut world, options, bucket.as_ref());
         let mut fixture = Fixture::new(world, history, random, ACCOUNTS + 1);
         Self {
             queues: options.has_queues.then(|| Queues::enable(&mut fixture, options)),

@@ -62,6 +62,8 @@ pub struct MachineOptions {
     pub feature_level: FeatureLevel,
     /// How long a node is unreachable before the controller recreates its replicas elsewhere.
     pub node_gone_after: Duration,
+    /// `cluster.group_bytes_max`. Unless it is zero, `cluster.rebalance` is set too.
+    pub group_bytes_max: u64,
     /// Whether an operator keeps giving `facteur offload` commands there.
     pub gives_offload_commands: bool,
     /// Its `cluster.site`.
@@ -95,6 +97,7 @@ impl MachineOptions {
             space_reserve_bytes: 2 * MIB,
             feature_level: FeatureLevel::NEWEST,
             node_gone_after: Duration::MAX,
+            group_bytes_max: 0,
             gives_offload_commands: false,
             site: None,
         }

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--jmap] [--service] [--sites] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--jmap] [--splits] [--service] [--sites] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -19,6 +19,7 @@ struct Arguments {
     has_bucket: bool,
     has_queues: bool,
     has_jmap: bool,
+    has_splits: bool,
     checks_service: bool,
     has_sites: bool,
     script: Option<Script>,
@@ -36,6 +37,7 @@ fn arguments() -> Result<Arguments, String> {
         has_bucket: false,
         has_queues: false,
         has_jmap: false,
+        has_splits: false,
         checks_service: false,
         has_sites: false,
         script: None,
@@ -73,6 +75,7 @@ fn arguments() -> Result<Arguments, String> {
             "--offload" => parsed.has_bucket = true,
             "--queues" => parsed.has_queues = true,
             "--jmap" => parsed.has_jmap = true,
+            "--splits" => parsed.has_splits = true,
             "--service" => parsed.checks_service = true,
             "--sites" => parsed.has_sites = true,
             // This is the default.
@@ -119,8 +122,9 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
     let bucket = if arguments.has_bucket { " --offload" } else { "" };
     let queues = if arguments.has_queues { " --queues" } else { "" };
     let jmap = if arguments.has_jmap { " --jmap" } else { "" };
+    let splits = if arguments.has_splits { " --splits" } else { "" };
     println!(
-        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues}{jmap} --seeds 1 --from {seed} \
+        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues}{jmap}{splits} --seeds 1 --from {seed} \
          --trace: {first}"
     );
 }
@@ -136,6 +140,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
             has_bucket: arguments.has_bucket,
             has_queues: arguments.has_queues,
             has_jmap: arguments.has_jmap,
+            has_splits: arguments.has_splits,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.checks_service => ClusterOptions::of_service(seed),

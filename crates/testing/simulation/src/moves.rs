@@ -6,7 +6,7 @@ use mailstore::ids::SLOT_COUNT;
 use mailstore::slots::SlotSet;
 use mailstore::{GroupId, Slot};
 use tokio::time::Instant;
-use topology::{ChangeReason, Command, Topology};
+use topology::{ChangeReason, Command, LayoutStep, Topology};
 
 use crate::agreement;
 use crate::cluster::ClusterRun;
@@ -69,6 +69,9 @@ impl ClusterRun {
             if Instant::now() > end {
                 self.fixture.history.lock().violation(Check::Liveness, unfinished);
                 return Ok(());
+            }
+            if topology.layout.is_paused {
+                self.submit(Duration::ZERO, Command::Layout(LayoutStep::SetPaused(false)));
             }
             self.restore_redundancy(&topology);
             self.advance_to(Instant::now() + POLL_INTERVAL).await?;

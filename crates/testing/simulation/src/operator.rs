@@ -12,7 +12,7 @@ use mailstore::{NodeId, StoreError};
 use replicas::{Placement, StartError};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use topology::{Command, DEFAULT_SITE, FeatureLevel, NodeState, Topology};
+use topology::{Command, DEFAULT_SITE, FeatureLevel, LayoutStep, NodeState, Topology};
 
 use crate::cluster::ClusterRun;
 use crate::moves::{replica_elsewhere, slots_elsewhere};
@@ -97,6 +97,30 @@ impl ClusterRun {
         {
             self.submit(millis(random, 0, 1200), Command::SetNodeState(node, state));
         }
+        if topology.records_layout() {
+            self.steer_layout(random, topology, node);
+        }
+    }
+
+    /// Sometimes pins a leader to the node, unpins a group, or pauses the layout for a while.
+    fn steer_layout(&mut self, random: &mut Random, topology: &Topology, node: NodeId) {
+        let groups = Vec::from_iter(topology.replicas_on(node).map(|(group, _)| group));
+        let Some(group) = random.pick(&groups).copied() else {
+            return;
+        };
+        let step = match random.below(100) {
+            0..15 => LayoutStep::PinLeader(group, node),
+            15..30 => LayoutStep::Unpin(group),
+            30..40 => {
+                self.submit(
+                    millis(random, 100, 5000),
+                    Command::Layout(LayoutStep::SetPaused(false)),
+                );
+                LayoutStep::SetPaused(true)
+            }
+            _ => return,
+        };
+        self.submit(Duration::ZERO, Command::Layout(step));
     }
 
     /// Submits a command after a delay, without waiting for it.

@@ -1,9 +1,8 @@
 //! `facteur layout watch`.
 
 use mailstore::ids::NodeId;
-use topology::NodeLiveness;
 
-use super::{check_moves, parts};
+use super::{check_moves, check_splits, open_splits, parts, standstill};
 use crate::cluster_service::ClusterService;
 use crate::commands::node::POLL_INTERVAL;
 use crate::console::Console;
@@ -25,11 +24,19 @@ pub(super) async fn run(
     let end = loop {
         let now = ClusterSnapshot::take(service).await?;
         let left = now.pending_changes(&now.observed());
-        idle_polls = if left.is_empty() { idle_polls + 1 } else { 0 };
+        let mut splits = open_splits(&now);
+        splits.retain(|split| split.to.is_some() || now.balances());
+        check_splits(&now, &splits)?;
+        idle_polls = if left.is_empty() && splits.is_empty() {
+            idle_polls + 1
+        } else {
+            0
+        };
         if idle_polls == IDLE_POLLS {
             break now;
         }
         let cause = left.iter().find_map(|step| obstacle(&now, step));
+        let cause = cause.or_else(|| standstill(&now, &left, &splits));
         if cause != reported {
             // The plan omits blocked changes, which would count as done, and the pause would distort the rate.
             std::mem::replace(&mut progress, Progress::begin("changes", console)).end();
@@ -41,13 +48,17 @@ pub(super) async fn run(
             }
             reported = cause;
         }
-        if reported.is_none() && !left.is_empty() {
-            progress.show(&parts(&now, &left), console)?;
+        if reported.is_none() && idle_polls == 0 {
+            progress.show(&parts(&now, &left, &splits), console)?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     progress.end();
-    check_moves(&end, &end, &end.pending_changes(&NodeLiveness::default()))?;
+    check_moves(
+        &end,
+        &end,
+        &end.pending_changes(&end.observed().ignoring_faults()),
+    )?;
     let mut hosts = end
         .topology
         .groups
@@ -57,6 +68,13 @@ pub(super) async fn run(
         return Err(CliError::InvalidState(
             "no replica is being moved, but some are on a node that is unreachable, lost or leaving (cluster members)",
         ));
+    }
+    if end.topology.layout.is_paused {
+        return confirm(
+            format,
+            console,
+            "No replica is moving, and the layout is paused (layout resume).",
+        );
     }
     confirm(format, console, "No replica changes are left.")
 }

@@ -84,6 +84,7 @@ impl Default for FakeCluster {
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
             has_domain_links: false,
+            layout: Default::default(),
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
             takeover: Default::default(),
@@ -282,6 +283,7 @@ impl ClusterService for FakeCluster {
                 backup: None,
                 diverged: Vec::new(),
                 is_outdated: false,
+                layout: None,
                 certificate: (!silent).then(|| CertificateView {
                     used_for: "storage".to_owned(),
                     left: Duration::from_secs(86_400 * if *node == LATE { 12 } else { 300 }),

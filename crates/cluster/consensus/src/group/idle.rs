@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use mailstore::GroupId;
 use openraft::LinearizerOption;
 use tokio::time::Instant;
+use topology::FeatureLevel;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Group;
@@ -151,7 +152,7 @@ impl<M: Machine> Group<M> {
         let [count, position] =
             [successors.count(), before.count()].map(|count| u32::try_from(count).unwrap_or(0));
         let count = count.max(1);
-        (position + count - self.id.0 % count) % count
+        (position + count - self.succession_offset() % count) % count
     }
 
     /// Returns a deterministic fraction of `span` that varies by replica, group and term.
@@ -263,6 +264,15 @@ impl<M: Machine> Monitored for Group<M> {
     fn wake_follower(&self) {
         let campaign = self.campaign_in(&self.observe(), self.election_timeout());
         self.update_quiescence(|quiescence| quiescence.wake_follower(campaign));
+    }
+
+    fn succession_offset(&self) -> u32 {
+        // All voters must agree on their ranks, or two would campaign at once.
+        if self.formats.level() < FeatureLevel::PLACEMENT {
+            return self.id.0;
+        }
+        // The groups that one node leads often have IDs a fixed distance apart, and so the same remainder.
+        u32::try_from(xxh3_64(&self.id.0.to_le_bytes()) >> 32).unwrap_or(0)
     }
 
     fn preferred_leader(&self) -> Option<ReplicaId> {

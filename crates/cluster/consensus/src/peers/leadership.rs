@@ -26,6 +26,10 @@ impl Peers {
         self.declines.load(Ordering::Relaxed) || self.disk_health.lock().has_hung_lately()
     }
 
+    pub(crate) fn declining(&self) -> Vec<NodeId> {
+        self.table.lock().declining().collect()
+    }
+
     /// Returns the age of the longest call, while the disk is hung.
     pub(crate) fn disk_hang(&self) -> Option<std::time::Duration> {
         self.disk_health.lock().hang()
@@ -87,7 +91,7 @@ impl Peers {
         let preferred = group.preferred_leader().filter(able);
         // Spread a node's groups over different successors.
         let able: Vec<_> = observed.voters.iter().copied().filter(able).collect();
-        let nth = usize::try_from(group.group().0).unwrap_or(0) % able.len().max(1);
+        let nth = usize::try_from(group.succession_offset()).unwrap_or(0) % able.len().max(1);
         preferred.or_else(|| able.get(nth).copied())
     }
 

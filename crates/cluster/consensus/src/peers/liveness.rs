@@ -160,6 +160,15 @@ impl LivenessTable {
         self.is_present(node) && !self.nodes.get(&node).is_some_and(|peer| peer.declines)
     }
 
+    /// Returns the live nodes that decline leadership.
+    pub(super) fn declining(&self) -> impl Iterator<Item = NodeId> {
+        let declining = self
+            .nodes
+            .iter()
+            .filter(|(node, peer)| peer.declines && !self.is_dead(**node));
+        declining.map(|(node, _)| *node)
+    }
+
     /// Returns the nodes without a ping in flight.
     pub(super) fn pingable(&mut self) -> impl Iterator<Item = (NodeId, &mut Peer)> {
         let free = self.nodes.iter_mut().filter(|(_, peer)| !peer.ping_in_flight);

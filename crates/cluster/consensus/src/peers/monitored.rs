@@ -58,6 +58,9 @@ pub(crate) trait Monitored: Send + Sync + 'static {
     /// Wakes this follower because the leader's node no longer lists the group as quiesced.
     fn wake_follower(&self);
 
+    /// Returns the number that decides which of the other voters succeeds a leader.
+    fn succession_offset(&self) -> u32;
+
     /// Returns the preferred leader.
     fn preferred_leader(&self) -> Option<ReplicaId>;
 

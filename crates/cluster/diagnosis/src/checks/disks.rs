@@ -2,7 +2,9 @@
 
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
+use topology::NodeState;
 
+use super::placement::relief_of;
 use crate::fix::{Fix, word};
 use crate::format_groups;
 use crate::problem::{Check, Problem};
@@ -26,13 +28,12 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let take = if stuck.len() == 1 { "takes" } else { "take" };
     let refusing = format_groups(&stuck)
         .map(|which| format!("{which} {take} no new mail: too many of their nodes are out of disk space"));
-    let full = state.topology.nodes.keys().filter(is_full);
-    let full = full.map(|node| format!("the disk of {} has reached its reserve", state.name(*node)));
-    let without_space = refusing.into_iter().chain(full).map(|text| {
-        let advice =
-            "Free space or enlarge the volume. Otherwise add a node, then run `facteur layout apply`.";
-        Problem::new(Check::Disks, &text, Fix::new(advice, "facteur node add"))
-    });
+    let full = Vec::from_iter(state.topology.nodes.keys().filter(is_full).copied());
+    let refusing = refusing.map(|text| Problem::new(Check::Disks, &text, relief_of(state, &full)));
+    let without_space = refusing.into_iter().chain(full.iter().map(|node| {
+        let text = format!("the disk of {} has reached its reserve", state.name(*node));
+        Problem::new(Check::Disks, &text, relief_of(state, &[*node]))
+    }));
     let hung = state
         .reports
         .values()
@@ -65,8 +66,24 @@ fn unplaced_groups(cluster: &Diagnosis) -> Option<Problem> {
             && nodes.peek().is_some()
             && !nodes.any(|node| space.fits(**id, node))
     });
-    let which = format_groups(&blocked.map(|(id, _)| *id).collect::<Vec<_>>())?;
+    let which = format_groups(&blocked.clone().map(|(id, _)| *id).collect::<Vec<_>>())?;
     let text = format!("{which}: no node has the disk space for a new replica");
-    let fix = Fix::new("Enlarge a volume, or add a node.", "facteur node add");
+    let mut closed = state.topology.nodes.iter().filter(|(id, node)| {
+        matches!(node.state, NodeState::Cordoned | NodeState::Drained)
+            && state.is_reachable(**id)
+            && !state.topology.is_remote(**id)
+    });
+    let takes_one = |node: NodeId| {
+        blocked
+            .clone()
+            .any(|(id, group)| group.on(node).is_none() && space.fits(*id, node))
+    };
+    let fix = match closed.find(|(id, _)| takes_one(**id)) {
+        Some((_, node)) => Fix::new(
+            "A node that accepts no replicas has the space. Return it to service.",
+            format!("facteur node uncordon {}", word(&node.name)),
+        ),
+        None => Fix::new("Enlarge a volume, or add a node.", "facteur node add"),
+    };
     Some(Problem::new(Check::Disks, &text, fix))
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster_state::observe_node;
 use futures::future::join_all;
 use mailstore::StoreError;
 use mailstore::ids::NodeId;
 use rpc::{DiskView, GroupControl};
 use tokio::time::Instant;
-use topology::{DiskSpace, NodeLiveness, Topology};
+use topology::{NodeLiveness, Topology};
 
 use crate::replicas::{Replicas, TOPOLOGY};
 
@@ -48,15 +49,15 @@ impl LivenessTracker {
         for (node, response) in join_all(asked).await {
             let last_seen = self.last_seen.entry(node).or_insert(now);
             if let Ok(Ok(disk)) = response {
-                if let Some(DiskView {
-                    spare_bytes,
-                    groups,
-                    current_standbys,
-                    ..
-                }) = disk
-                {
-                    observed.disks.insert(node, DiskSpace { spare_bytes, groups });
-                    observed.current_standbys.extend(current_standbys);
+                if let Some(disk) = disk {
+                    observe_node(
+                        &mut observed,
+                        node,
+                        disk.spare_bytes,
+                        disk.groups,
+                        disk.layout.as_ref(),
+                    );
+                    observed.current_standbys.extend(disk.current_standbys);
                 }
                 *last_seen = now;
             } else {

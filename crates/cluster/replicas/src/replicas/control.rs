@@ -43,7 +43,7 @@ impl Replicas {
         }
     }
 
-    fn missing_blobs(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
+    pub(super) fn missing_blobs(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
         let lacking = self.inner.fills.lacking(group, replica)?;
         // A lagging voter has not seen entries that may reference more blobs.
         let is_known = lacking > 0 || !self.is_catching_up(group);
@@ -109,6 +109,7 @@ impl GroupControl for Replicas {
             missing_blobs: self.missing_blobs(id, group.replica()),
             content_bytes: Some(self.inner.content.size_of_group(id)),
             disk_at_reserve: self.disk_at_reserve(),
+            refuses_bodies: self.disk_at_reserve() && self.inner.content.spare_bytes() == 0,
             disk_stall: self.disk_stall(),
             certificate: self.inner.certificates.get().and_then(|first| first()),
             backup: self.inner.backup_health.lock().clone(),
@@ -191,6 +192,7 @@ impl GroupControl for Replicas {
             groups: groups.map(|id| (id, content.size_of_group(id))).collect(),
             diverged: self.diverged_groups(),
             current_standbys: self.current_standbys(),
+            layout: Some(self.layout_report()),
             spare_bytes: if self.disk_at_reserve() {
                 0
             } else {

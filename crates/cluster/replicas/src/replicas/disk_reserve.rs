@@ -7,8 +7,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, join_all};
+use mailstore::GroupId;
+
 use super::Replicas;
-use futures::future::BoxFuture;
+use super::report::within;
 
 /// Interval between free-space checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,6 +55,28 @@ impl Replicas {
         };
         self.disk_at_reserve()
             .then(|| format!("the disk of {name} has reached its reserve: {others}"))
+    }
+
+    /// See [`Replication::has_full_followers`](crate::Replication::has_full_followers).
+    pub(super) async fn ask_whether_full(&self, id: GroupId) -> bool {
+        // A full node declines leadership, so a healthy cluster sends no request.
+        let declining = self.inner.groups.declining_nodes();
+        if declining.is_empty() {
+            return false;
+        }
+        let Ok(group) = self.group(id) else { return false };
+        let status = group.status();
+        let voters = status.voters.iter().filter_map(|voter| status.members.get(voter));
+        let suspects = Vec::from_iter(voters.copied().filter(|node| declining.contains(node)));
+        let blocks_quorum = |count: usize| count > 0 && count * 2 >= status.voters.len();
+        if !blocks_quorum(suspects.len()) {
+            return false;
+        }
+        let views = suspects
+            .into_iter()
+            .map(|node| async move { within(self.control_of(node)?.group_status(id)).await.ok() });
+        let views = join_all(views).await.into_iter().flatten();
+        blocks_quorum(views.filter(|view| view.refuses_bodies).count())
     }
 
     async fn check_disk_space(&self, reserve_bytes: u64) {

@@ -6,7 +6,7 @@ use cluster_state::{ClusterState, Counting, Refusal};
 use mailstore::{ReachedLimit, StoreError};
 use rpc::{ClusterAdmin, NodeReport};
 use tokio::time::Instant;
-use topology::{Command, CommandApplied, NodeState, Rejection, Topology};
+use topology::{Command, CommandApplied, LayoutStep, NodeState, Rejection, Topology};
 
 use super::{Replicas, Reporter, TOPOLOGY};
 
@@ -35,6 +35,7 @@ impl Replicas {
             | Command::BeginChange { .. }
             | Command::SetBalancing(true)
             | Command::ChangeSites(_)
+            | Command::Layout(LayoutStep::PinLeader(..))
             | Command::BeginSlotMove { .. } => {}
             Command::FinishChange(_)
             | Command::AbandonChange(_)
@@ -44,6 +45,9 @@ impl Replicas {
             | Command::RenewBucketClaim { .. }
             | Command::TakeOver(_)
             | Command::ChangeStandbys(..)
+            | Command::Layout(
+                LayoutStep::PreferLeader(..) | LayoutStep::BeginSplit(_) | LayoutStep::EndSplit(_),
+            )
             | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::SetBalancing(false)
@@ -60,6 +64,7 @@ impl Replicas {
             | Command::MarkRolledBack
             | Command::Reconcile(..)
             | Command::Backup(_)
+            | Command::Layout(LayoutStep::Unpin(_) | LayoutStep::SetPaused(_))
             | Command::IssueApiToken(..)
             | Command::Recall(_)
             | Command::AddApiToken(_) => return self.change_topology(command).await,
@@ -70,6 +75,14 @@ impl Replicas {
                 return Ok(reply);
             }
         }
+        self.change_topology_checked(command, force).await
+    }
+
+    async fn change_topology_checked(
+        &self,
+        command: &Command,
+        force: bool,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         let deadline = Instant::now() + CATCH_UP_TIME_MAX;
         loop {
             // Only the leader collects reports.

@@ -262,6 +262,10 @@ impl Replication for Replicas {
         self.standby_barrier(group).await
     }
 
+    async fn has_full_followers(&self, group: GroupId) -> bool {
+        self.ask_whether_full(group).await
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         // A group placed here concurrently would lose the blobs arriving for its new replica.
         let _no_adoption = self.inner.adopting.lock().await;

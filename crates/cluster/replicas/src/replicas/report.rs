@@ -153,6 +153,7 @@ impl Reporter {
                 .unwrap_or_default(),
             certificate: views.iter().find_map(|(_, view)| view.certificate.clone()),
             backup: views.iter().find_map(|(_, view)| view.backup.clone()),
+            layout: disk.as_ref().and_then(|disk| disk.layout.clone()),
             diverged: disk.map(|disk| disk.diverged).unwrap_or_default(),
             is_outdated: false,
         }

@@ -78,6 +78,20 @@ impl Replicas {
         known.map_or(0, |topology| topology.changes_in_progress() as u64)
     }
 
+    /// Returns whether an operator has paused the layout; false unless this node leads group 0.
+    #[must_use]
+    pub fn is_layout_paused(&self) -> bool {
+        let known = self.inner.known.get().filter(|_| self.leads_topology());
+        known.is_some_and(|topology| topology.layout.is_paused)
+    }
+
+    /// Returns the number of splits in progress; zero unless this node leads group 0.
+    #[must_use]
+    pub fn splits(&self) -> u64 {
+        let known = self.inner.known.get().filter(|_| self.leads_topology());
+        known.map_or(0, |topology| topology.layout.splits.len() as u64)
+    }
+
     /// Returns how many groups could be spread better over the zones; zero unless this node leads group 0.
     #[must_use]
     pub fn zone_violations(&self) -> u64 {

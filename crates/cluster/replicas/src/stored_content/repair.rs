@@ -8,6 +8,7 @@ use blobstore::{CompactionStep, UnixSeconds};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, GroupId, StoreError};
 use rpc::ContentRequest;
+use topology::DiskUsage;
 
 use super::peers::ContentPeer;
 use super::{StoredContent, store_blob, store_group};
@@ -164,6 +165,23 @@ impl StoredContent {
     /// Returns the free bytes above the reserve.
     pub(crate) fn spare_bytes(&self) -> u64 {
         (self.inner.free_bytes)().saturating_sub(self.inner.store.reserve_bytes())
+    }
+
+    /// Returns what the bodies take of the disk, including the cached ones of offloaded mail.
+    pub(crate) fn disk_usage(&self) -> DiskUsage {
+        let store = &self.inner.store;
+        let body_bytes = store
+            .groups()
+            .into_iter()
+            .map(|group| store.group_len(group))
+            .sum();
+        let segments = store.usage();
+        DiskUsage::new(
+            body_bytes,
+            segments.live_bytes,
+            segments.bytes,
+            self.spare_bytes(),
+        )
     }
 
     /// Returns the groups with local blobs.

@@ -1,6 +1,8 @@
 mod space;
 mod zones;
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -205,9 +207,10 @@ fn replicas_are_spread_across_zones() {
 }
 
 #[test]
-fn leaders_are_balanced_and_avoid_drained_nodes() {
+fn leaders_without_records_are_balanced_and_avoid_drained_nodes() {
     let mut topology = cluster(3, 15);
     converge(&mut topology, &NodeLiveness::default());
+    topology.as_mut().expect("founded").layout.leaders.clear();
     let led = |topology: &Option<Topology>| {
         let known = topology.as_ref().expect("founded");
         let mut led = BTreeMap::<NodeId, usize>::new();

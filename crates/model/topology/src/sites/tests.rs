@@ -209,7 +209,16 @@ fn standbys_go_only_where_they_fit() {
         (5, 1000, Vec::new()),
         (6, 2800, Vec::new()),
     ];
-    let disks = disks.map(|(node, spare_bytes, groups)| (NodeId(node), DiskSpace { spare_bytes, groups }));
+    let disks = disks.map(|(node, spare_bytes, groups)| {
+        (
+            NodeId(node),
+            DiskSpace {
+                spare_bytes,
+                groups,
+                usage: None,
+            },
+        )
+    });
     converge(
         &mut topology,
         &NodeLiveness {

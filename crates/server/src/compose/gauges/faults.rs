@@ -83,6 +83,15 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
     gauge("facteur_disk_stall", |replicas| replicas.disk_stall().as_secs());
     gauge("facteur_blobs_missing", Replicas::missing_blobs_here);
     gauge("facteur_layout_changes", Replicas::layout_changes);
+    gauge("facteur_layout_paused", |replicas| {
+        replicas.is_layout_paused().into()
+    });
+    gauge("facteur_disk_replicas", Replicas::replica_bytes);
+    gauge("facteur_disk_capacity", |replicas| {
+        replicas.disk_usage().capacity_bytes
+    });
+    gauge("facteur_splits", Replicas::splits);
+    gauge("facteur_split_stall", |replicas| replicas.split_stall().as_secs());
     observe_second_site(meter, replicas);
     let replicas = replicas.clone();
     meter

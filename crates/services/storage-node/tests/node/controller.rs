@@ -129,6 +129,7 @@ fn spawn_tasks(running: &RunningNode) -> JoinSet<()> {
         .placement()
         .initial_topology(ClusterId([1; 16]), slots, 3);
     let options = ControllerOptions {
+        group_bytes_max: 0,
         interval: Duration::from_millis(200),
         node_gone_after: Duration::MAX,
         changes_per_node_max: 1,

@@ -16,7 +16,7 @@ section! {
         /// fjall they need less memory and disk space, and survive a power loss.
         engine: TableEngine = "sled";
         /// Initial number of Raft groups for mail. Must match on the nodes that bootstrap a cluster. Leave it unchanged
-        /// afterwards: `facteur group add` adds groups to a running cluster.
+        /// afterwards: groups split as they grow, if `cluster.group_bytes_max` is set.
         groups: u32 = "16" in "1" to "1024";
         /// Number of shards of the key-value store, each a separate engine instance. fjall always has one.
         kv_shards: u32 = "8" in "1" to "64";
@@ -103,9 +103,12 @@ section! {
         site: Option<String> = "";
         /// Number of voters per group in a new cluster, given enough nodes: 1, 3 or 5.
         voters: u32 = "3" in "1" to "5";
-        /// Whether replicas are rebalanced automatically onto storage nodes that join. Otherwise run
+        /// Whether the cluster balances its disks, relieves a filling one and splits large groups by itself. Otherwise run
         /// `facteur layout apply`. Must match on all storage nodes.
         rebalance: bool = "false";
+        /// Size of a group's mail above which the group splits; 0 disables splits, and 500GiB suits most sites. A smaller
+        /// group splits too if it exceeds 1 GiB and a third of the mail per storage node. Must match on all storage nodes.
+        group_bytes_max: ByteSize = "0";
         /// Whether a pod that starts with an empty volume replaces the node of its name by itself, once every group has a healthy
         /// quorum without that node. No effect outside Kubernetes, where an empty directory may be an unmounted disk.
         replace_lost_volume: bool = "false";

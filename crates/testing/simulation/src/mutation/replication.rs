@@ -304,6 +304,10 @@ impl Replication for MutatedReplication {
         self.mutation == Mutation::NoBarrier || self.inner.is_on_standby(group).await
     }
 
+    async fn has_full_followers(&self, group: GroupId) -> bool {
+        self.inner.has_full_followers(group).await
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         self.inner.remove_stray_content().await
     }

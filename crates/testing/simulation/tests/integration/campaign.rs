@@ -24,6 +24,7 @@ seeds! {
     seeds_90_to_99: cluster::check(90..100);
     replicas_move_3_to_5: cluster::check_replicas(3..6);
     operators_6_to_11: cluster::check_busy_operators(6..12);
+    splits_3_to_11: cluster::check_splits(3..12);
     single_machine_20_to_29: seeds::check(20..30);
     single_machine_30_to_39: seeds::check(30..40);
     single_machine_40_to_49: seeds::check(40..50);

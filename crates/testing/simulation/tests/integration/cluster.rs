@@ -289,3 +289,38 @@ fn six_and_twelve_nodes_serve_every_command_during_an_outage() {
         assert!(outcome.counts.commands > 60, "{:?}", outcome.counts);
     }
 }
+
+/// Checks seeds in which groups split at a tiny limit, beside an operator; a third each also with offloading and with a second site.
+pub(crate) fn check_splits(seeds: std::ops::Range<u64>) {
+    let mut splits = 0;
+    for seed in seeds.clone() {
+        let operated = ClusterOptions::of_moves(Moves::Everything, seed);
+        let (options, flags) = match seed % 3 {
+            0 => (operated, "--operators"),
+            1 => (
+                ClusterOptions {
+                    has_bucket: true,
+                    ..operated
+                },
+                "--operators --offload",
+            ),
+            _ => (ClusterOptions::of_sites(seed), "--sites"),
+        };
+        let outcome = run_cluster(&ClusterOptions {
+            has_splits: true,
+            ..options
+        });
+        assert_sound(&outcome, &format!("{flags} --splits --seeds 1 --from {seed}"));
+        splits += outcome
+            .trace
+            .iter()
+            .filter(|line| line.contains("split completed"))
+            .count();
+    }
+    assert!(splits >= seeds.count(), "{splits} splits");
+}
+
+#[test]
+fn splits_0_to_2() {
+    check_splits(0..3);
+}

@@ -1,4 +1,5 @@
 use super::*;
+use crate::DiskSpace;
 
 /// With its metadata, a group needs 900 bytes.
 const BODY_BYTES: u64 = 800;
@@ -14,13 +15,14 @@ fn with_new_nodes(spare: &[u64]) -> (Option<Topology>, NodeLiveness) {
         DiskSpace {
             spare_bytes: 0,
             groups,
+            usage: None,
         },
     );
     for (number, spare_bytes) in (4..).zip(spare.iter().copied()) {
         apply_ok(&mut topology, Command::Announce(announcement(number, "")));
         let disk = DiskSpace {
             spare_bytes,
-            groups: Vec::new(),
+            ..DiskSpace::default()
         };
         observed.disks.insert(NodeId(number.into()), disk);
     }

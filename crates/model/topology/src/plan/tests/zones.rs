@@ -1,5 +1,7 @@
 //! Placement across zones.
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 

@@ -62,6 +62,13 @@ fn sites() -> topology::Sites {
     }
 }
 
+fn split() -> topology::Split {
+    topology::Split {
+        from: GroupId(1),
+        slots: [Slot(4), Slot(9)].into_iter().collect(),
+    }
+}
+
 fn topology() -> Topology {
     let nodes = NodeState::ALL.into_iter().zip(1..).map(|(state, number)| {
         let node = Node {
@@ -108,6 +115,12 @@ fn topology() -> Topology {
         founding_level: FeatureLevel(0),
         has_domain_index: false,
         has_domain_links: false,
+        layout: topology::LayoutState {
+            leaders: [(GroupId(0), ReplicaId(2))].into(),
+            pinned: [GroupId(3)].into(),
+            is_paused: true,
+            splits: [(GroupId(3), split())].into(),
+        },
         takeover: Default::default(),
         is_rolled_back: false,
         backup: Default::default(),
@@ -257,6 +270,27 @@ fn backup_steps_round_trip() {
         BackupStep::Claim(Timestamp(5)),
     ];
     for command in steps.map(Command::Backup) {
+        assert_eq!(decode_command(encode_command(&command)), Ok(command));
+    }
+}
+
+#[test]
+fn layout_steps_round_trip() {
+    use topology::{LayoutStep, NewSplit};
+    for step in [
+        LayoutStep::PreferLeader(GroupId(1), NodeId(2)),
+        LayoutStep::PinLeader(GroupId(1), NodeId(2)),
+        LayoutStep::Unpin(GroupId(0)),
+        LayoutStep::SetPaused(false),
+        LayoutStep::BeginSplit(NewSplit {
+            to: GroupId(3),
+            nodes: vec![NodeId(2), NodeId(1)],
+            split: split(),
+        }),
+        LayoutStep::EndSplit(GroupId(3)),
+    ] {
+        let command = Command::Layout(step);
+        assert_eq!(command.feature_level(), FeatureLevel::PLACEMENT);
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 }

@@ -1,0 +1,50 @@
+//! Changes the records of the groups' leaders. Each leader then transfers its leadership by itself.
+
+use std::time::Duration;
+
+use mailstore::StoreError;
+use tokio::time::Instant;
+use topology::{NodeLiveness, SpaceBudget, Topology, plan_leaders};
+
+use super::{Controller, unchanged};
+
+/// A new leader hashes its users' passwords again, so balancing gives a node one group in this time.
+const GAIN_INTERVAL: Duration = Duration::from_secs(60);
+/// A smaller group, as in a new cluster, has too few users for that to matter.
+const PACED_BYTES_MIN: u64 = 64 * 1024 * 1024;
+
+impl Controller {
+    pub(super) async fn record_leaders(
+        &mut self,
+        known: &Topology,
+        observed: &NodeLiveness,
+    ) -> Result<(), StoreError> {
+        let planned = plan_leaders(known, observed);
+        if planned.is_empty() {
+            return Ok(());
+        }
+        self.gained_leader.retain(|_, at| at.elapsed() < GAIN_INTERVAL);
+        let space = SpaceBudget::new(known, &observed.disks);
+        for change in planned {
+            let is_paced = change.from.is_some() && space.size(change.group) >= PACED_BYTES_MIN;
+            if is_paced && self.gained_leader.contains_key(&change.to) {
+                // The later changes assume this one.
+                break;
+            }
+            let is_current = |now: &Topology| {
+                unchanged(now.nodes == known.nodes && now.layout.is_paused == known.layout.is_paused)
+            };
+            self.submit_if(&change.into(), &is_current).await?;
+            tracing::info!(
+                group = change.group.0,
+                from = change.from.map(|node| node.0),
+                to = change.to.0,
+                "chose another node to lead a group"
+            );
+            if is_paced {
+                self.gained_leader.insert(change.to, Instant::now());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,284 @@
+//! Measures what the planners need to know of this node: its disk, and the mail in the slots of the groups that it leads.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use consensus::account_of;
+use mailstore::{GroupId, Slot, StoreError};
+use mailstore_engine::read;
+use rpc::{LayoutReport, SlotUsage, UsageReport};
+use tokio::time::Instant;
+use topology::{DiskUsage, Topology};
+
+use super::Replicas;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A group is measured at least this often.
+const MEASURE_INTERVAL: Duration = Duration::from_hours(1);
+/// It is also measured when its bodies have grown by their size divided by this, as in an import.
+const GROWTH_DIVISOR: u64 = 16;
+/// By default, a sweep removes an unreferenced body within this time. What remains of an estimate then is its error.
+const DEPARTURE_TIME_MAX: Duration = Duration::from_hours(48);
+
+/// What this node knows of its groups' sizes. After a restart, departed bodies count as mail until they are swept.
+#[derive(Default)]
+pub(super) struct UsageState {
+    rebalances: bool,
+    group_bytes_max: u64,
+    bodies: BTreeMap<GroupId, Bodies>,
+    measurements: BTreeMap<GroupId, Measurement>,
+    /// The log index of each group up to which no slot has arrived that its backup lacks.
+    saved_upto: BTreeMap<GroupId, u64>,
+    /// Since when each split has had this number of slots left. Every node follows it, so that a new controller does not start at zero.
+    split_progress: BTreeMap<(GroupId, usize), Instant>,
+}
+
+/// Follows the bodies of a replica through slot moves.
+struct Bodies {
+    slot_count: usize,
+    bytes: u64,
+    /// The part of them whose slots have left, assuming that mail is spread evenly.
+    departed_bytes: u64,
+    departed_at: Instant,
+}
+
+impl Bodies {
+    fn new(slot_count: usize, bytes: u64) -> Self {
+        Self {
+            slot_count,
+            bytes,
+            departed_bytes: 0,
+            departed_at: Instant::now(),
+        }
+    }
+
+    fn update(&mut self, slot_count: usize, bytes: u64) {
+        if slot_count < self.slot_count {
+            let per_slot = (self.bytes - self.departed_bytes) / self.slot_count as u64;
+            self.departed_bytes += per_slot * (self.slot_count - slot_count) as u64;
+            self.departed_at = Instant::now();
+        } else if self.departed_at.elapsed() >= DEPARTURE_TIME_MAX {
+            self.departed_bytes = 0;
+        }
+        let swept = self.bytes.saturating_sub(bytes);
+        self.departed_bytes = self.departed_bytes.saturating_sub(swept);
+        self.slot_count = slot_count;
+        self.bytes = bytes;
+        debug_assert!(self.departed_bytes <= self.bytes);
+    }
+}
+
+struct Measurement {
+    at: Instant,
+    /// The end of the group's log when it was first measured with these slots. All of them had arrived by then.
+    last_index: u64,
+    body_bytes: u64,
+    slot_count: usize,
+    slot_bytes: BTreeMap<Slot, u64>,
+}
+
+impl Measurement {
+    fn is_current(&self, slot_count: usize, body_bytes: u64) -> bool {
+        self.slot_count == slot_count
+            && self.at.elapsed() < MEASURE_INTERVAL
+            && body_bytes <= self.body_bytes + self.body_bytes / GROWTH_DIVISOR
+    }
+}
+
+impl Replicas {
+    /// Returns what this node's bodies take of its disk.
+    #[must_use]
+    pub fn disk_usage(&self) -> DiskUsage {
+        self.inner.content.disk_usage()
+    }
+
+    /// Returns the disk space that this node's replicas take, without garbage.
+    #[must_use]
+    pub fn replica_bytes(&self) -> u64 {
+        let departed = self
+            .inner
+            .usage
+            .lock()
+            .bodies
+            .values()
+            .map(|bodies| bodies.departed_bytes)
+            .sum();
+        self.disk_usage().used_bytes(departed)
+    }
+
+    /// Returns the longest time for which a split has not advanced; zero unless this node leads group 0.
+    #[must_use]
+    pub fn split_stall(&self) -> Duration {
+        let oldest = self.inner.usage.lock().split_progress.values().min().copied();
+        oldest
+            .filter(|_| self.leads_topology())
+            .map(|since| since.elapsed())
+            .unwrap_or_default()
+    }
+
+    /// Records the log index up to which a group's backup has a run with all slots that have arrived; `None` if it needs a run.
+    pub fn publish_saved_index(&self, group: GroupId, index: Option<u64>) {
+        let saved_upto = &mut self.inner.usage.lock().saved_upto;
+        saved_upto.remove(&group);
+        saved_upto.extend(index.map(|index| (group, index)));
+    }
+
+    /// Keeps the measurements current. Reads only local rows, so it wakes no quiesced group. Never returns; cancel-safe.
+    pub(crate) async fn watch_usage(&self, rebalances: bool, group_bytes_max: u64) {
+        self.inner.usage.lock().rebalances = rebalances;
+        self.inner.usage.lock().group_bytes_max = group_bytes_max;
+        let mut counted_in = None;
+        let mut slot_counts = BTreeMap::new();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let Some(topology) = self.inner.known.get().filter(|known| known.records_layout()) else {
+                continue;
+            };
+            if counted_in.replace(topology.epoch) != Some(topology.epoch) {
+                slot_counts = topology.slots.counts();
+                self.follow_splits(&topology);
+            }
+            self.follow_bodies(&slot_counts);
+            for group in self.inner.groups.all() {
+                let id = group.id();
+                if !group.leads() || (group_bytes_max == 0 && !topology.is_splitting(id)) {
+                    self.inner.usage.lock().measurements.remove(&id);
+                } else if let Err(error) = self
+                    .measure(&topology, id, slot_counts.get(&id).copied().unwrap_or(0))
+                    .await
+                {
+                    tracing::debug!(group = id.0, %error, "failed to measure the slots of a group; will retry");
+                }
+            }
+        }
+    }
+
+    pub(super) fn layout_report(&self) -> LayoutReport {
+        let DiskUsage {
+            body_bytes,
+            live_bytes,
+            capacity_bytes,
+        } = self.disk_usage();
+        let mut behind = self.inner.groups.all();
+        behind.retain(|group| self.missing_blobs(group.id(), group.replica()) != Some(0));
+        let backup = self.inner.backup_health.lock().clone().unwrap_or_default();
+        let state = self.inner.usage.lock();
+        let usage = state.measurements.iter().map(|(id, measured)| {
+            let slots = measured.slot_bytes.iter().map(|(slot, bytes)| SlotUsage {
+                slot: slot.0.into(),
+                bytes: *bytes,
+            });
+            UsageReport {
+                group: *id,
+                slot_count: u32::try_from(measured.slot_count).unwrap_or(u32::MAX),
+                slots: slots.collect(),
+                awaits_backup: backup.is_configured && state.saved_upto.get(id) < Some(&measured.last_index),
+            }
+        });
+        let departed = state
+            .bodies
+            .iter()
+            .map(|(id, bodies)| (*id, bodies.departed_bytes));
+        LayoutReport {
+            body_bytes,
+            live_bytes,
+            capacity_bytes,
+            departed: departed.filter(|(_, bytes)| *bytes > 0).collect(),
+            behind: behind.iter().map(|group| group.id()).collect(),
+            usage: usage.collect(),
+            has_failing_backups: backup.is_configured && backup.problem.is_some(),
+            rebalances: state.rebalances,
+            group_bytes_max: state.group_bytes_max,
+        }
+    }
+
+    fn follow_splits(&self, topology: &Topology) {
+        let splits = topology
+            .layout
+            .splits
+            .iter()
+            .filter(|_| !topology.layout.is_paused);
+        let steps = splits.map(|(to, split)| (*to, topology.slots_left(split).count()));
+        let progress = &mut self.inner.usage.lock().split_progress;
+        let since = |step| (step, progress.get(&step).copied().unwrap_or_else(Instant::now));
+        *progress = steps.map(since).collect();
+    }
+
+    fn follow_bodies(&self, slot_counts: &BTreeMap<GroupId, usize>) {
+        let groups = self.inner.groups.all().into_iter().map(|group| group.id());
+        let sizes = BTreeMap::from_iter(groups.map(|id| (id, self.inner.content.size_of_group(id))));
+        let mut state = self.inner.usage.lock();
+        state.bodies.retain(|id, _| sizes.contains_key(id));
+        state.measurements.retain(|id, _| sizes.contains_key(id));
+        for (id, bytes) in sizes {
+            let slot_count = slot_counts.get(&id).copied().unwrap_or(0);
+            let bodies = state
+                .bodies
+                .entry(id)
+                .or_insert_with(|| Bodies::new(slot_count, bytes));
+            bodies.update(slot_count, bytes);
+        }
+    }
+
+    /// Sums the quota usage of a group's accounts by slot, unless the last sums are current or its slots are moving.
+    async fn measure(&self, topology: &Topology, id: GroupId, slot_count: usize) -> Result<(), StoreError> {
+        let body_bytes = self.inner.content.size_of_group(id);
+        let is_current = |measured: &Measurement| measured.is_current(slot_count, body_bytes);
+        if topology.is_moving_slots(id)
+            || self
+                .inner
+                .usage
+                .lock()
+                .measurements
+                .get(&id)
+                .is_some_and(is_current)
+        {
+            return Ok(());
+        }
+        let group = self.group(id)?;
+        let last_index = group.status().last_index.unwrap_or_default();
+        let quotas = group.subjects_where(|name| account_of(name).is_some(), |rows| read::quota(rows));
+        let mut slot_bytes = BTreeMap::new();
+        for (name, _, quota) in quotas.await.map_err(|error| self.store_error(&error))? {
+            // An account that cannot be read must not keep its group from splitting.
+            let bytes = quota.ok().flatten().map_or(0, |quota| quota.usage.storage_bytes);
+            let slot = account_of(&name).map(|account| account.slot());
+            if let Some(slot) = slot.filter(|slot| bytes > 0 && topology.slots.group_of(*slot) == id) {
+                *slot_bytes.entry(slot).or_default() += bytes;
+            }
+        }
+        let measurements = &mut self.inner.usage.lock().measurements;
+        let earlier = measurements
+            .get(&id)
+            .filter(|earlier| earlier.slot_count == slot_count);
+        let last_index = earlier.map_or(last_index, |earlier| earlier.last_index);
+        measurements.insert(
+            id,
+            Measurement {
+                at: Instant::now(),
+                last_index,
+                body_bytes,
+                slot_count,
+                slot_bytes,
+            },
+        );
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn bodies_of_departed_slots_count_until_they_are_swept() {
+        let mut bodies = Bodies::new(100, 1000);
+        for (slots, bytes, departed) in [(100, 2000, 0), (50, 2100, 1000), (25, 2100, 1550), (25, 600, 50)] {
+            bodies.update(slots, bytes);
+            assert_eq!(bodies.departed_bytes, departed, "{slots} slots, {bytes} bytes");
+        }
+        tokio::time::advance(DEPARTURE_TIME_MAX).await;
+        bodies.update(25, 600);
+        assert_eq!(bodies.departed_bytes, 0);
+    }
+}

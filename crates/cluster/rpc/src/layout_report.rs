@@ -1,0 +1,59 @@
+//! What a storage node tells the planners of leaders, replicas and splits.
+
+use mailstore::GroupId;
+
+use crate::generated::node as proto;
+use crate::wire::messages;
+
+/// A node's part of the planners' input.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LayoutReport {
+    /// The size of all its bodies before compression.
+    pub body_bytes: u64,
+    /// Their size in the blob segments.
+    pub live_bytes: u64,
+    /// The space that its replicas could take.
+    pub capacity_bytes: u64,
+    /// For each group, the estimated size of the bodies whose slots have left, and that no sweep has removed yet.
+    pub departed: Vec<(GroupId, u64)>,
+    /// The groups whose replica is catching up or lacks bodies.
+    pub behind: Vec<GroupId>,
+    /// The mail in the groups that it leads, if the cluster splits groups.
+    pub usage: Vec<UsageReport>,
+    /// Whether it has a backup destination, and its backups do not work.
+    pub has_failing_backups: bool,
+    /// Its `cluster.rebalance`.
+    pub rebalances: bool,
+    /// Its `cluster.group_bytes_max`.
+    pub group_bytes_max: u64,
+}
+
+/// A leader's measurement of its group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct UsageReport {
+    /// The group.
+    pub group: GroupId,
+    /// The number of slots that it held.
+    pub slot_count: u32,
+    /// The slots that have mail.
+    pub slots: Vec<SlotUsage>,
+    /// Whether there is a backup, and it has no run with all these slots yet.
+    pub awaits_backup: bool,
+}
+
+/// The mail in one slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SlotUsage {
+    /// The slot's number.
+    pub slot: u32,
+    /// The quota usage of its accounts.
+    pub bytes: u64,
+}
+
+messages! {
+    LayoutReport => LayoutReport {
+        body_bytes, live_bytes, capacity_bytes, departed, behind, usage, has_failing_backups, rebalances, group_bytes_max,
+    };
+    UsageReport => UsageReport { group, slot_count, slots, awaits_backup };
+    SlotUsage => SlotUsage { slot, bytes };
+}

@@ -1,0 +1,84 @@
+//! The decisions about leaders and optional moves that the cluster remembers, from [`FeatureLevel::PLACEMENT`] on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+
+use crate::command::Rejection;
+use crate::model::{FeatureLevel, Topology};
+use crate::splits::{NewSplit, Split};
+
+/// What the controller and the operator have decided about the layout.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LayoutState {
+    /// The replica that should lead each group. The controller replaces a record that names no voter.
+    pub leaders: BTreeMap<GroupId, ReplicaId>,
+    /// The groups whose leader and replicas balancing leaves alone, because an operator has placed them.
+    pub pinned: BTreeSet<GroupId>,
+    /// Whether nothing optional may start. Repairs and decommissions are not optional.
+    pub is_paused: bool,
+    /// The splits in progress, by their new group.
+    pub splits: BTreeMap<GroupId, Split>,
+}
+
+/// A change of the [`LayoutState`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LayoutStep {
+    /// Records the controller's choice of a leader. Rejected while an operator's choice holds.
+    PreferLeader(GroupId, NodeId),
+    /// Records an operator's choice of a leader, and pins the group.
+    PinLeader(GroupId, NodeId),
+    /// Returns a group to balancing.
+    Unpin(GroupId),
+    /// Sets [`LayoutState::is_paused`].
+    SetPaused(bool),
+    /// Creates a group, and records the slots that will move to it.
+    BeginSplit(NewSplit),
+    /// Removes the record of the split that created this group, once none of its slots is left to move.
+    EndSplit(GroupId),
+}
+
+impl Topology {
+    /// Returns whether the feature level allows recorded leaders, placement by share, and splits.
+    #[must_use]
+    pub fn records_layout(&self) -> bool {
+        self.feature_level >= FeatureLevel::PLACEMENT
+    }
+
+    pub(crate) fn step_layout(&mut self, step: LayoutStep) -> Result<(), Rejection> {
+        if !self.records_layout() {
+            return Err(Rejection::FeatureLevel);
+        }
+        match step {
+            LayoutStep::PreferLeader(id, node) => {
+                if self.layout.pinned.contains(&id) && self.recorded_leader(id).is_some() {
+                    return Err(Rejection::Busy);
+                }
+                self.record_leader(id, node)?;
+            }
+            LayoutStep::PinLeader(id, node) => {
+                self.record_leader(id, node)?;
+                self.layout.pinned.insert(id);
+            }
+            LayoutStep::Unpin(id) => {
+                self.groups.get(&id).ok_or(Rejection::NoSuchGroup)?;
+                self.layout.pinned.remove(&id);
+            }
+            LayoutStep::SetPaused(is_paused) => self.layout.is_paused = is_paused,
+            LayoutStep::BeginSplit(split) => self.begin_split(split)?,
+            LayoutStep::EndSplit(id) => self.end_split(id)?,
+        }
+        Ok(())
+    }
+
+    fn record_leader(&mut self, id: GroupId, node: NodeId) -> Result<(), Rejection> {
+        let group = self.groups.get(&id).ok_or(Rejection::NoSuchGroup)?;
+        let replica = group.on(node).ok_or(Rejection::NoSuchReplica)?;
+        if !group.lasting_voters().contains_key(&replica) {
+            return Err(Rejection::Busy);
+        }
+        self.layout.leaders.insert(id, replica);
+        Ok(())
+    }
+}

@@ -1,0 +1,175 @@
+//! When groups split, and what a split waits for.
+
+use std::time::Duration;
+
+use mailstore::ids::NodeId;
+use mailstore::{GroupId, Slot};
+use topology::*;
+
+use crate::model::{GB, Model};
+
+const NEW: GroupId = GroupId(2);
+
+/// One group of 3 TB, with a limit of a ninth of that.
+fn oversized() -> Model {
+    let mut model = Model::new(
+        1,
+        FeatureLevel::NEWEST,
+        1,
+        &["a", "b", "c"].map(|zone| (zone, 9_000 * GB)),
+    );
+    model.group_bytes_max = 500 * GB;
+    model.deliver(3_000 * GB);
+    model
+}
+
+fn next_step(topology: &Topology, observed: &NodeLiveness) -> Result<Command, Hold> {
+    SplitPlanner::new(topology, observed).advance(NEW, &topology.layout.splits[&NEW])
+}
+
+#[test]
+fn very_large_group_yields_several_and_each_byte_moves_once() {
+    let mut model = oversized();
+    model.settle();
+    let sizes = model
+        .observe()
+        .usage
+        .into_values()
+        .map(|usage| usage.slot_bytes.values().sum::<u64>() / GB);
+    let sizes = Vec::from_iter(sizes);
+    assert!(sizes.iter().all(|size| (160..=340).contains(size)), "{sizes:?}");
+    assert!(model.split_bytes < model.mail() * 11 / 10);
+    assert!(model.topology().layout.splits.is_empty());
+}
+
+#[test]
+fn nothing_splits_without_a_limit_or_below_the_feature_level() {
+    for (level, limit) in [(FeatureLevel::NEWEST, 0), (FeatureLevel::EMAIL_EDITS, GB)] {
+        let mut model = Model::new(1, level, 1, &[("", 100 * GB); 3]);
+        model.group_bytes_max = limit;
+        model.deliver(50 * GB);
+        model.settle();
+        assert_eq!(model.topology().groups.len(), 2);
+    }
+}
+
+#[test]
+fn huge_accounts_end_in_a_group_each() {
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 1, &[("", 900 * GB); 3]);
+    model.group_bytes_max = GB;
+    for (groups, slot) in (2..).zip([9_000, 17, 16_383]) {
+        model.deliver_to(Slot(slot), 100 * GB);
+        model.settle();
+        assert_eq!(model.topology().groups.len(), groups);
+    }
+}
+
+#[test]
+fn new_group_takes_the_emptiest_nodes_in_distinct_zones() {
+    let mut model = oversized();
+    for zone in ["a", "a", "b"] {
+        model.add_node(zone, 9_000 * GB);
+    }
+    let mut observed = model.observe();
+    let nodes = |observed: &NodeLiveness| {
+        let new = SplitPlanner::new(model.topology(), observed).begin(GroupId(1), 500 * GB);
+        new.map(|new| new.nodes)
+    };
+    assert_eq!(nodes(&observed), Ok([4, 6, 3].map(NodeId).to_vec()));
+    observed.disks.get_mut(&NodeId(3)).expect("a disk").spare_bytes = GB;
+    assert_eq!(nodes(&observed), Err(Hold::NoSpace));
+}
+
+#[test]
+fn batch_waits_for_whatever_would_put_its_mail_at_risk() {
+    type Change = fn(&mut Topology, &mut NodeLiveness);
+    let mut model = oversized();
+    model.round();
+    let observed = model.observe();
+    assert!(matches!(
+        next_step(model.topology(), &observed),
+        Ok(Command::BeginSlotMove { to: NEW, .. })
+    ));
+    let cases: [(Change, Hold); 11] = [
+        (|topology, _| topology.layout.is_paused = true, Hold::Paused),
+        (
+            |topology, _| topology.bucket_claim.phase = OffloadPhase::Recalling(Epoch(1)),
+            Hold::Recall,
+        ),
+        (
+            |topology, _| topology.backup.restores = [topology.cluster].into(),
+            Hold::Recovery,
+        ),
+        (
+            |topology, _| topology.sites.reconciliation.lost = [NEW].into(),
+            Hold::Recovery,
+        ),
+        (|topology, _| topology.sites.is_preparing = true, Hold::Switchover),
+        (
+            |topology, _| _ = topology.groups.entry(NEW).or_default().replicas.pop_last(),
+            Hold::Redundancy(NEW),
+        ),
+        (
+            |_, observed| observed.failing_backups = [NodeId(2)].into(),
+            Hold::BackupFailure(NodeId(2)),
+        ),
+        (
+            |_, observed| observed.usage.entry(NEW).or_default().awaits_backup = true,
+            Hold::BackupRun(NEW),
+        ),
+        (
+            |_, observed| observed.usage.entry(NEW).or_default().slot_count = 9,
+            Hold::Unmeasured(NEW),
+        ),
+        (
+            |_, observed| observed.behind = [(NEW, NodeId(3))].into(),
+            Hold::Behind(NodeId(3)),
+        ),
+        (
+            |_, observed| observed.unreachable = [(NodeId(1), Duration::ZERO)].into(),
+            Hold::Silent(NodeId(1)),
+        ),
+    ];
+    for (change, hold) in cases {
+        let mut topology = model.topology().clone();
+        let mut observed = observed.clone();
+        change(&mut topology, &mut observed);
+        assert_eq!(next_step(&topology, &observed), Err(hold));
+        let holds_balancing = topology.hold_on_balancing(&observed).is_some();
+        assert_eq!(
+            holds_balancing,
+            hold == Hold::Paused || !hold.is_lasting(),
+            "{hold:?}"
+        );
+    }
+    assert_eq!(
+        model.try_apply(Command::Layout(LayoutStep::EndSplit(NEW))),
+        Err(Rejection::Busy)
+    );
+}
+
+#[test]
+fn first_batch_waits_for_the_standbys() {
+    let mut model = oversized();
+    model.add_node_in("far", "", 9_000 * GB);
+    model.apply(Command::ChangeSites(SiteChange::AddWith("far".to_owned(), 1)));
+    model.group_bytes_max = 0;
+    model.settle();
+    model.group_bytes_max = 500 * GB;
+    model.round();
+    let observed = model.observe();
+    assert_eq!(next_step(model.topology(), &observed), Err(Hold::Redundancy(NEW)));
+    assert!(model.topology().awaits_first_batch(NEW));
+    model.settle();
+    assert!(model.topology().layout.splits.is_empty());
+}
+
+#[test]
+fn split_needs_the_space_of_its_mail_however_few_its_slots() {
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 1, &[("", 250 * GB); 3]);
+    model.deliver_to(Slot(0), 90 * GB);
+    model.deliver_to(Slot(1), 100 * GB);
+    let observed = model.observe();
+    let planner = SplitPlanner::new(model.topology(), &observed);
+    assert_eq!(planner.begin(GroupId(1), GB), Err(Hold::NoSpace));
+}
