@@ -90,10 +90,12 @@ impl Fanout {
             .map(|lane| async { lane.catch_up().await.map(|()| lane.replica) })
             .collect();
         let mut acked_by = BTreeSet::new();
+        let mut failures = Vec::new();
         while !self.needs.are_met_by(&acked_by) {
             match taking.next().await {
-                Some(taken) => acked_by.extend(taken.ok()),
-                None => return Err(StoreError::unavailable("no quorum accepted the upload")),
+                Some(Ok(replica)) => _ = acked_by.insert(replica),
+                Some(Err(error)) => failures.push(error),
+                None => return Err(no_quorum(&failures)),
             }
         }
         // Let the other followers make whatever progress they can without waiting.
@@ -108,6 +110,15 @@ impl Fanout {
     ) -> FuturesUnordered<impl Future<Output = Result<ReplicaId, StoreError>>> {
         let lanes = self.lanes.into_iter();
         lanes.map(|lane| lane.finish(blob)).collect()
+    }
+}
+
+/// Returns the error of an upload that too many followers have failed. If they all lack space, a retry would only delay the refusal.
+pub(super) fn no_quorum(failures: &[StoreError]) -> StoreError {
+    if !failures.is_empty() && failures.iter().all(|failure| *failure == StoreError::NoSpace) {
+        StoreError::NoSpace
+    } else {
+        StoreError::unavailable("the upload did not reach a quorum")
     }
 }
 

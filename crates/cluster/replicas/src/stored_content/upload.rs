@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tracing::Instrument;
 
 use super::arrival::KeptPieces;
-use super::fanout::Fanout;
+use super::fanout::{Fanout, no_quorum};
 use super::peers::{AckRequirements, Followers};
 use super::read::summarise;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_group};
@@ -247,14 +247,16 @@ where
     F: Future<Output = Result<ReplicaId, StoreError>>,
 {
     let mut acked_by = BTreeSet::new();
+    let mut failures = Vec::new();
     loop {
         while !needs.are_met_by(&acked_by) {
             match acknowledgements.next().await {
                 Some(Ok(replica)) => drop(acked_by.insert(replica)),
                 Some(Err(error)) => {
-                    tracing::warn!(group = group.0, %error, "failed to replicate blob to a follower")
+                    tracing::warn!(group = group.0, %error, "failed to replicate blob to a follower");
+                    failures.push(error);
                 }
-                None => return Err(StoreError::unavailable("the upload did not reach a quorum")),
+                None => return Err(no_quorum(&failures)),
             }
         }
         needs = needed_now()?;
