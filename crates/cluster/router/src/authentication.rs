@@ -15,6 +15,7 @@ use mailstore::{AccountId, Rejection, StoreError};
 use tokio::time::Instant;
 
 use crate::destination::Destination;
+use crate::group_gate::Subscription;
 use crate::request_limiter::LoginStep;
 use crate::retry::{Attempts, should_retry};
 use crate::router::Router;
@@ -75,8 +76,10 @@ impl Authentication for Router {
     }
 
     async fn session_notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
-        self.at_leader(caller.actor, |node| async move { node.notices(caller).await })
-            .await
+        self.subscribe(Subscription::Registration, caller.actor, |node| async move {
+            node.notices(caller).await
+        })
+        .await
     }
 
     async fn logout(&self, caller: &Caller) {

@@ -16,6 +16,7 @@ mod backups;
 mod delivery;
 mod destination;
 mod durations;
+mod group_gate;
 mod hedge;
 mod lanes;
 mod layout;

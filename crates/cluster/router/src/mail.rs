@@ -5,6 +5,7 @@ use mailstore::ids::MailboxId;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::query::MessageParts;
 
+use crate::group_gate::Subscription;
 use crate::hedge::TicketRead;
 use crate::pieces::{ContentPieces, MessagePieces, Origin};
 use crate::router::Router;
@@ -121,7 +122,7 @@ mailstore::mail_calls!(
                 let events = node.watch(caller, mailbox).await?;
                 Ok((node, events))
             };
-            let (node, events) = self.for_session(caller, watch).await?;
+            let (node, events) = self.subscribe(Subscription::Watch, caller.owner, watch).await?;
             let lost = self
                 .leader_checks()
                 .join(self.group_at(caller.owner), &node, caller);

@@ -66,6 +66,7 @@ pub(crate) struct Admitted {
     /// Set if the duration of the request shows how busy the node is.
     gauged: Option<Link>,
     began: Instant,
+    waits: WaitLog,
 }
 
 #[derive(Default)]
@@ -128,6 +129,7 @@ impl RequestLimiter {
             LoginStep::BeginExchange => &self.exchanges,
         });
         let gauged = (attempts.is_light || queue.is_some()).then(link);
+        let waits = attempts.log_at(&self.waits);
         let admit = async {
             let turn = match attempts.work {
                 Some((work, account)) => {
@@ -150,17 +152,19 @@ impl RequestLimiter {
                 // A node in this process responds without a pause, so its queue is that of the runtime.
                 tokio::task::yield_now().await;
             }
-            let permit = self.waits.watch(self.acquire(attempts.session())).await?;
+            let permit = waits.watch(self.acquire(attempts.session())).await;
+            let permit = permit.inspect_err(|_| waits.record(Wait::Shed))?;
             Ok(Admitted {
                 permit,
                 place,
                 _turn: turn,
                 gauged,
                 began,
+                waits: waits.clone(),
             })
         };
         timeout_at(attempts.deadline(), admit).await.unwrap_or_else(|_| {
-            self.waits.record(Wait::TimedOut);
+            waits.record(Wait::TimedOut);
             Err(StoreError::unavailable("timed out in the request queue"))
         })
     }
@@ -178,7 +182,6 @@ impl RequestLimiter {
             }
             if state.waiting >= self.limits.waiting_max {
                 state.refused += 1;
-                self.waits.record(Wait::Shed);
                 return Err(StoreError::Overloaded);
             }
             let (ticket, admitted) = state.wait(session);
@@ -221,7 +224,7 @@ impl Admitted {
         }
         if !attempts.has_overtime() && now + WaitLog::LONG < deadline {
             sleep_until(now + WaitLog::LONG).await;
-            self.permit.limiter.waits.record(Wait::Long);
+            self.waits.record(Wait::Long);
         }
         sleep_until(deadline).await;
     }
@@ -233,7 +236,7 @@ impl Admitted {
         {
             self.permit.limiter.lanes.observe(self.began.elapsed(), link);
         }
-        let waits = &self.permit.limiter.waits;
+        let waits = &self.waits;
         if error == Some(&StoreError::Overloaded) {
             waits.record(Wait::Shed);
         } else if error == Some(&StoreError::OutcomeUnknown) && self.began.elapsed() >= WaitLog::LONG {

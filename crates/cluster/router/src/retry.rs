@@ -7,6 +7,7 @@ use mailstore::{AccountId, GroupId, Outage, StoreError};
 use throttle::{Backoff, Wait, WaitLog};
 use tokio::time::Instant;
 
+use crate::group_gate::Subscription;
 use crate::lanes::Work;
 use crate::request_limiter::LoginStep;
 
@@ -82,6 +83,8 @@ pub struct Attempts {
     pub(crate) work: Option<(Work, AccountId)>,
     /// Whether the node responds quickly unless it is busy.
     pub(crate) is_light: bool,
+    /// Set if no person waits for the call.
+    pub(crate) subscription: Option<Subscription>,
     /// Counts the call if its retries take long or fail.
     waits: WaitLog,
     is_long: bool,
@@ -98,6 +101,7 @@ impl Attempts {
             login_step: None,
             work: None,
             is_light: false,
+            subscription: None,
             waits,
             is_long: false,
         }
@@ -109,6 +113,25 @@ impl Attempts {
             session: Some(session),
             ..self
         }
+    }
+
+    /// Makes these the attempts of a subscription, whose waits nobody counts.
+    pub(crate) fn of_subscription(self, kind: Subscription) -> Self {
+        Self {
+            subscription: Some(kind),
+            waits: WaitLog::default(),
+            ..self
+        }
+    }
+
+    /// Returns the log for this call's waits at a node: the node's own, if a person waits.
+    pub(crate) fn log_at(&self, of_node: &WaitLog) -> WaitLog {
+        if self.subscription.is_some() {
+            &self.waits
+        } else {
+            of_node
+        }
+        .clone()
     }
 
     pub(crate) fn in_lane(self, work: Work, account: AccountId) -> Self {
@@ -146,6 +169,11 @@ impl Attempts {
         self.deadline += time;
     }
 
+    /// Returns the longest time that the next pause takes.
+    pub(crate) fn backoff(&self) -> Duration {
+        Backoff::new(self.retry_policy.pause_min, self.retry_policy.pause_max).pause(self.pauses)
+    }
+
     /// Sleeps for half of the current backoff plus the fraction `jitter` of the other half.
     ///
     /// # Errors
@@ -156,7 +184,7 @@ impl Attempts {
             self.is_long = true;
             self.waits.record(Wait::Long);
         }
-        let pause = Backoff::new(self.retry_policy.pause_min, self.retry_policy.pause_max).pause(self.pauses);
+        let pause = self.backoff();
         if pause >= left {
             self.waits.record(Wait::TimedOut);
             return Err(StoreError::unavailable("timed out waiting for a leader"));

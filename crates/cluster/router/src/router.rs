@@ -20,6 +20,7 @@ use throttle::WaitLog;
 use crate::account_turns::AccountTurns;
 use crate::destination::Destination;
 use crate::durations::{Durations, RequestTimer};
+use crate::group_gate::GroupGates;
 use crate::hedge::HedgeBudget;
 use crate::lanes::Lanes;
 use crate::layout::Layout;
@@ -92,6 +93,7 @@ struct Inner {
     searches: AccountTurns,
     refusals: RefusalLog,
     leader_checks: LeaderChecks,
+    gates: GroupGates,
     returning_users: ReturningUsers,
     backends: Backends,
     clock: Clock,
@@ -133,6 +135,7 @@ impl Router {
             searches: AccountTurns::new(calls::SEARCHES_PER_USER_MAX),
             refusals: RefusalLog::default(),
             leader_checks: LeaderChecks::default(),
+            gates: GroupGates::default(),
             returning_users: ReturningUsers::default(),
             backends: Backends::default(),
             clock: options.clock,

@@ -3,6 +3,7 @@
 mod durations;
 mod fake;
 mod hedge;
+mod outage;
 mod spool;
 mod topology_access;
 

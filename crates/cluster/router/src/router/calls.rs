@@ -9,8 +9,9 @@ use mailstore::{AccountId, GroupId, Reply, StoreError};
 
 use super::{Router, Routes};
 use crate::destination::Destination;
+use crate::group_gate::{GroupGate, Place, Subscription};
 use crate::lanes::Work;
-use crate::retry::{Attempts, group_unavailable};
+use crate::retry::{Attempts, group_unavailable, is_no_response};
 
 /// Per-node timeout of a request that is sent to all nodes.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -168,6 +169,21 @@ impl Router {
         self.log_refusal(Some(caller.owner), result)
     }
 
+    /// Like [`at_leader`](Self::at_leader), for a subscription. It waits at once if the group is down, and behind people at a busy node.
+    pub(crate) async fn subscribe<T, C, F>(
+        &self,
+        kind: Subscription,
+        destination: impl Into<Destination>,
+        call: C,
+    ) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let mut attempts = self.attempts().of_subscription(kind);
+        self.at_leader_within(&mut attempts, destination, call).await
+    }
+
     /// Runs `call` on the group leader. Follows leader hints and slot redirects, tries the other replicas, backs off
     /// after each failed round and gives up at the deadline. Non-retryable errors are returned at once.
     ///
@@ -186,6 +202,8 @@ impl Router {
         let mut uncertain = false;
         'rounds: loop {
             let group = self.group_at(destination);
+            let gate = self.inner.gates.of(group);
+            let place = self.take_place(&gate, attempts).await?;
             let mut candidates = self.candidates(group);
             let (mut asked, mut failures) = (Vec::new(), Vec::new());
             while let Some(name) = candidates.pop() {
@@ -206,6 +224,7 @@ impl Router {
                 match result {
                     Ok(result) => {
                         self.remember(group, name);
+                        gate.mark_up();
                         return Ok(result);
                     }
                     Err(StoreError::NotLeader { hint }) => {
@@ -224,15 +243,44 @@ impl Router {
                         self.forget(group, &name);
                         failures.push((name, error));
                     }
-                    Err(error) => return Err(final_error(error, uncertain)),
+                    Err(error) => {
+                        gate.mark_up();
+                        return Err(final_error(error, uncertain));
+                    }
                 }
             }
+            let cause = group_unavailable(group, &failures);
+            let is_down = failures.iter().all(|(_, error)| shows_outage(error, attempts));
+            if is_down {
+                gate.mark_down(cause.clone());
+            }
+            drop(place);
             // Its restore takes longer than any caller waits.
             if self.routes().layout.lost.contains(&group) {
-                return Err(final_error(group_unavailable(group, &failures), uncertain));
+                return Err(final_error(cause, uncertain));
             }
-            let paused = attempts.pause(self.jitter()).await;
-            paused.map_err(|_| final_error(group_unavailable(group, &failures), uncertain))?;
+            let paused = self.await_turn(&gate, attempts).await;
+            paused.map_err(|_| final_error(cause, uncertain))?;
+        }
+    }
+
+    /// Waits until a subscription may make a round. Other calls need no place.
+    async fn take_place(&self, gate: &GroupGate, attempts: &Attempts) -> Result<Option<Place>, StoreError> {
+        let Some(kind) = attempts.subscription else {
+            return Ok(None);
+        };
+        let entered = Box::pin(gate.enter(kind, attempts.deadline(), || self.jitter()));
+        entered.await.map(Some)
+    }
+
+    /// Backs off after a failed round. While the group is down, a call skips the rounds that another has just made.
+    async fn await_turn(&self, gate: &GroupGate, attempts: &mut Attempts) -> Result<(), StoreError> {
+        loop {
+            let shortest_pause = attempts.backoff() / 2;
+            attempts.pause(self.jitter()).await?;
+            if attempts.subscription.is_some() || gate.take_turn(shortest_pause) {
+                return Ok(());
+            }
         }
     }
 
@@ -260,6 +308,12 @@ impl Router {
         }
         changed
     }
+}
+
+/// Returns whether a node's failure would meet every call to its group. Overload and slot moves do not, and a command can be
+/// unavailable for a reason of its own, such as an index that is being built.
+fn shows_outage(error: &StoreError, attempts: &Attempts) -> bool {
+    is_no_response(error) || (attempts.subscription.is_some() && matches!(error, StoreError::Unavailable(_)))
 }
 
 /// Returns whether a call that failed with this error may have been applied, or may still be.

@@ -1,0 +1,158 @@
+//! Sessions that wait for a group without a leader.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::FutureExt;
+use mailstore::{GroupId, Outage, StoreError};
+use parking_lot::Mutex;
+use throttle::WaitCounts;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::fake::FakeNode;
+use crate::Router;
+use crate::group_gate::Subscription::{self, Registration, Watch};
+
+const DOWN: StoreError = StoreError::Unavailable(Outage::Unreachable);
+const GROUP: GroupId = GroupId(1);
+const ROUND_TRIP: Duration = Duration::from_millis(10);
+
+/// A group with one replica, which fails as the test says.
+struct Storage {
+    router: Router,
+    failure: Mutex<Option<StoreError>>,
+    calls: AtomicUsize,
+    served: Mutex<Vec<(Option<Subscription>, Instant)>>,
+}
+
+impl Storage {
+    fn failing(failure: StoreError) -> Arc<Self> {
+        Arc::new(Self {
+            router: super::router(&[&Arc::new(FakeNode::leading())]),
+            failure: Mutex::new(Some(failure)),
+            calls: AtomicUsize::new(0),
+            served: Mutex::default(),
+        })
+    }
+
+    /// Makes a subscription, or else a command, until it succeeds.
+    async fn call(self: Arc<Self>, kind: Option<Subscription>) {
+        let call = |_| async {
+            self.calls.fetch_add(1, Ordering::Relaxed);
+            sleep(ROUND_TRIP).await;
+            self.failure.lock().clone().map_or(Ok(()), Err)
+        };
+        loop {
+            let result = match kind {
+                Some(kind) => self.router.subscribe(kind, GROUP, call).await,
+                None => self.router.at_leader(GROUP, call).await,
+            };
+            if result.is_ok() {
+                return self.served.lock().push((kind, Instant::now()));
+            }
+            sleep(Duration::from_millis(500)).await;
+        }
+    }
+
+    fn sessions(self: &Arc<Self>, count: usize) -> JoinSet<()> {
+        let kinds = [Watch, Registration].into_iter().cycle().take(2 * count);
+        kinds.map(|kind| Arc::clone(self).call(Some(kind))).collect()
+    }
+
+    /// Ends the outage, and returns how long the calls then take.
+    async fn recover(&self, calls: JoinSet<()>) -> Duration {
+        *self.failure.lock() = None;
+        let began = Instant::now();
+        calls.join_all().await;
+        began.elapsed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_costs_the_same_probes_for_any_number_of_sessions() {
+    for count in [1, 30, 2_400] {
+        let storage = Storage::failing(DOWN);
+        let sessions = storage.sessions(count);
+        sleep(Duration::from_secs(100)).await;
+        let calls = storage.calls.load(Ordering::Relaxed);
+        assert!((100..=440).contains(&calls), "{calls} calls for {count} sessions");
+        let healthy = storage.router.subscribe(Watch, GroupId(2), |_| async { Ok(()) });
+        assert_eq!(healthy.now_or_never(), Some(Ok(())));
+        assert!(storage.recover(sessions).await < Duration::from_secs(5));
+        assert_eq!(
+            storage.router.retry_waits().total(),
+            WaitCounts::default(),
+            "no person has waited"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn people_return_first_and_then_registrations_in_batches() {
+    let storage = Storage::failing(DOWN);
+    let mut calls = storage.sessions(1_000);
+    sleep(Duration::from_secs(10)).await;
+    calls.spawn(Arc::clone(&storage).call(None));
+    storage.recover(calls).await;
+    let served = storage.served.lock();
+    assert!(served.iter().position(|(kind, _)| kind.is_none()) < Some(34));
+    // A probe may be a watch.
+    assert!(
+        served[..990]
+            .iter()
+            .filter(|(kind, _)| *kind == Some(Watch))
+            .count()
+            <= 1
+    );
+    assert!(
+        served
+            .chunk_by(|one, other| one.1 == other.1)
+            .all(|batch| batch.len() <= 33)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_make_their_first_round_and_then_take_turns() {
+    let storage = Storage::failing(DOWN);
+    let commands = JoinSet::from_iter((0..500).map(|_| Arc::clone(&storage).call(None)));
+    sleep(Duration::from_secs(20)).await;
+    let calls = storage.calls.load(Ordering::Relaxed);
+    assert!((540..650).contains(&calls), "{calls} calls");
+    assert_eq!(storage.router.retry_waits().total().long, 500);
+    assert!(storage.recover(commands).await < Duration::from_secs(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn overload_and_slot_moves_do_not_mark_a_group() {
+    for failure in [
+        StoreError::Overloaded,
+        StoreError::WrongGroup {
+            epoch: 0,
+            group: None,
+        },
+    ] {
+        let storage = Storage::failing(failure);
+        let _sessions = storage.sessions(5);
+        sleep(Duration::from_secs(10)).await;
+        for _ in 0..3 {
+            let other = storage.router.subscribe(Watch, GROUP, |_| async { Ok(()) });
+            assert_eq!(other.now_or_never(), Some(Ok(())));
+        }
+        assert_eq!(storage.router.waits_for("node-0").total(), WaitCounts::default());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sessions_that_stall_or_leave_do_not_hold_up_the_others() {
+    let storage = Storage::failing(DOWN);
+    let mut leaving = storage.sessions(1_000);
+    sleep(Duration::from_secs(1)).await;
+    let mut stalled = Vec::from_iter((0..32).map(|_| Arc::clone(&storage).call(Some(Registration)).boxed()));
+    assert!(stalled.iter_mut().all(|call| call.now_or_never().is_none()));
+    let staying = storage.sessions(40);
+    sleep(Duration::from_secs(1)).await;
+    leaving.shutdown().await;
+    assert!(storage.recover(staying).await < Duration::from_secs(10));
+}
