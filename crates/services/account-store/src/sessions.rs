@@ -2,6 +2,7 @@
 //! their sessions again with the next leader.
 
 mod ended;
+mod kicks;
 mod masters;
 mod readers;
 mod share;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ended::Ended;
 use futures::StreamExt;
+use mailstore::time::Timestamp;
 use sasl::TOKEN_LIFETIME;
 // Not tokio's channel, which preallocates 32 notices: 2 KiB per idle session.
 use futures::channel::mpsc;
@@ -63,6 +65,7 @@ pub struct SessionRegistry {
     state: Mutex<State>,
     // Separate from `state`, since every call reads it.
     ended: RwLock<Ended>,
+    kicks: Mutex<kicks::Kicks>,
     limits: SessionLimits,
 }
 
@@ -116,6 +119,7 @@ impl SessionRegistry {
         Self {
             state: Mutex::default(),
             ended: RwLock::default(),
+            kicks: Mutex::default(),
             limits,
         }
     }
@@ -227,6 +231,16 @@ impl SessionRegistry {
         self.kick_matching(account, reason, |session| {
             only.is_none_or(|only| only == session.info.session)
         })
+    }
+
+    /// Remembers a kick for the sessions that are in no registry now. It must precede [`kick`](Self::kick).
+    pub fn remember_kick(&self, account: AccountId, only: Option<SessionId>, now: Timestamp) {
+        self.kicks.lock().insert(account, only, now);
+    }
+
+    /// Returns whether a remembered kick concerns the session with a token of this time.
+    pub fn was_kicked(&self, account: AccountId, session: SessionId, issued: Timestamp) -> bool {
+        self.kicks.lock().concern(account, session, issued)
     }
 
     /// Ends the sessions of an account that authenticated with credentials older than this version, and bars them from

@@ -169,6 +169,16 @@ impl Authenticator {
             .sessions()
             .register_again(info.clone(), entitlement.clone())
             .map_err(|_| StoreError::Overloaded)?;
+        // This follows the registration, so that a concurrent kick is either remembered by now or finds the session.
+        if self
+            .store
+            .sessions()
+            .was_kicked(caller.actor, caller.session, claims.issued)
+        {
+            tracing::info!(account = %caller.actor, "ending a session that was kicked while it was between two leaders");
+            self.store.sessions().end(caller.session);
+            return Err(StoreError::Unauthorized);
+        }
         if info.master.is_some() {
             self.master_admitted.notify_one();
         }

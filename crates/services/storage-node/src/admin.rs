@@ -171,10 +171,9 @@ impl NodeAdmin for Node {
     }
 
     async fn kick(&self, account: AccountId, session: Option<SessionId>) -> Result<u64, StoreError> {
-        Ok(self
-            .store
-            .sessions()
-            .kick(account, session, "ended by the administrator"))
+        let sessions = self.store.sessions();
+        sessions.remember_kick(account, session, self.store.steady_now());
+        Ok(sessions.kick(account, session, "ended by the administrator"))
     }
 
     async fn searched_accounts(&self, group: GroupId) -> Result<Vec<AccountId>, StoreError> {

@@ -5,7 +5,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
 use mailstore::ports::{Administration, Authentication, Caller, Mail, SessionNotice};
-use mailstore::{Rejection, RequestId, SessionId, StoreError};
+use mailstore::{GroupId, Rejection, RequestId, SessionId, StoreError};
+use replicas::Replication;
+use simulation::{World, WorldOptions};
 use storage_node::SessionShare;
 
 use crate::support::{DEMO, PASSWORD, by_address, inbox, name, world};
@@ -146,6 +148,42 @@ async fn token_is_invalid_after_session_ends() {
     assert_eq!(router.quota(&kicked.caller).await.err(), refused);
     assert_eq!(router.session_notices(&kicked.caller).await.err(), refused);
     assert!(router.quota(&kept.caller).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn kick_reaches_a_session_between_two_leaders() {
+    for kicks_all in [false, true] {
+        let mut world = World::new(&WorldOptions {
+            machines: 3,
+            groups: 1,
+            ..WorldOptions::single(1)
+        });
+        world.boot_all().await.expect("the nodes boot");
+        world.add_account(DEMO, PASSWORD).await.expect("an account");
+        let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
+        let other = world.session(DEMO, PASSWORD).await.expect("a login");
+        let leads = |name: &&String| {
+            world
+                .running(name)
+                .is_some_and(|running| running.replicas.leads(GroupId(1)))
+        };
+        let leader = world.names().iter().find(leads).expect("a leader").clone();
+        world.kill(&leader).await;
+        world.boot(&leader).await.expect("the node restarts");
+        let router = world.router();
+        let only = (!kicks_all).then_some(kicked.caller.session);
+        assert_eq!(router.session_kick(&by_address(DEMO), only).await, Ok(0));
+        let refused = Some(StoreError::Unauthorized);
+        assert_eq!(router.session_notices(&kicked.caller).await.err(), refused);
+        assert_eq!(router.quota(&kicked.caller).await.err(), refused);
+        assert_eq!(router.session_notices(&other.caller).await.is_err(), kicks_all);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let later = world.session(DEMO, PASSWORD).await.expect("a login");
+        for _ in 0..2 {
+            // Dropping the stream unregisters the session.
+            assert!(router.session_notices(&later.caller).await.is_ok());
+        }
+    }
 }
 
 /// Leaders may change more often than tokens are renewed.
