@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::Ticketer;
-use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
+use rustls::server::{Acceptor, ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls::{NamedGroup, ServerConfig, SupportedProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
 use crate::binding::{self, ChannelBindings};
 use crate::certificate::{CertificateFiles, ServedCertificate};
@@ -103,6 +104,8 @@ pub struct MailServer {
 #[derive(Debug)]
 struct Snapshot {
     config: Arc<ServerConfig>,
+    /// The same without P-384.
+    fast_config: Arc<ServerConfig>,
     certificates: Arc<Certificates>,
     /// The raw content of the client CA file.
     client_ca: Option<Vec<u8>>,
@@ -194,8 +197,13 @@ impl MailServer {
     {
         let snapshot = self.current.load_full();
         let limit = self.options.buffer_bytes_max;
-        let acceptor = TlsAcceptor::from(Arc::clone(&snapshot.config));
-        let handshake = acceptor.accept_with(io, |connection| connection.set_buffer_limit(Some(limit)));
+        let handshake = Box::pin(async {
+            let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
+            let config = snapshot.config_for(&start.client_hello());
+            start
+                .into_stream_with(config, |connection| connection.set_buffer_limit(Some(limit)))
+                .await
+        });
         let (accepted, client) = observed(tokio::time::timeout(deadline, handshake)).await;
         let stream = accepted
             .map_err(|_| TlsError::HandshakeTimeout(deadline))?
@@ -215,34 +223,66 @@ impl Snapshot {
         let certificates = Arc::new(Certificates::load(certificates)?);
         let client_ca = options.client_ca.as_deref().map(files::read);
         let client_ca = client_ca.transpose()?.map(|pem| pem.to_vec());
-        let builder = ServerConfig::builder_with_details(provider(), Arc::new(options.clock.clone()))
-            .with_protocol_versions(options.oldest_version.versions())
-            .map_err(TlsError::Policy)?;
-        let builder = match &client_ca {
-            Some(pem) => builder.with_client_cert_verifier(Arc::new(CertificateRequest {
-                verifier: client_cas::verifier(pem)?,
-            })),
-            None => builder.with_no_client_auth(),
-        };
-        let mut config = builder.with_cert_resolver(Arc::<Certificates>::clone(&certificates));
-        config.alpn_protocols = options
-            .application_protocols
-            .iter()
-            .map(|name| name.as_bytes().to_vec())
-            .collect();
-        // Stateless tickets under keys that rotate (RFC 5077 §5.5): resuming costs no server memory.
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.ticketer = Arc::new(TicketsUnlessClientCertificate(
-            Ticketer::new().map_err(TlsError::Policy)?,
-        ));
-        // Clients that open several connections at once use a ticket for each (RFC 8446 §C.4).
-        config.send_tls13_tickets = 2;
+        let config = server_config(options, provider(), &certificates, client_ca.as_deref())?;
+        let mut fast = CryptoProvider::clone(&provider());
+        fast.kx_groups
+            .retain(|group| group.name() != NamedGroup::secp384r1);
+        let fast_config = server_config(options, Arc::new(fast), &certificates, client_ca.as_deref())?;
         Ok(Self {
             config: Arc::new(config),
+            fast_config: Arc::new(fast_config),
             certificates,
             client_ca,
         })
     }
+
+    /// rustls ranks P-384 above X25519 and P-256, whichever key share the client has sent. That would cost most clients a second
+    /// round trip (RFC 8446 §4.1.4), and the server a much slower key exchange.
+    fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
+        let curves = [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1];
+        // A client sends the key share of its first choice, so one that prefers P-384 is not asked to retry either.
+        let first = hello
+            .named_groups()
+            .unwrap_or_default()
+            .iter()
+            .find(|group| curves.contains(group));
+        Arc::clone(if first.is_some_and(|group| *group != NamedGroup::secp384r1) {
+            &self.fast_config
+        } else {
+            &self.config
+        })
+    }
+}
+
+fn server_config(
+    options: &MailServerOptions,
+    provider: Arc<CryptoProvider>,
+    certificates: &Arc<Certificates>,
+    client_ca: Option<&[u8]>,
+) -> Result<ServerConfig, TlsError> {
+    let builder = ServerConfig::builder_with_details(provider, Arc::new(options.clock.clone()))
+        .with_protocol_versions(options.oldest_version.versions())
+        .map_err(TlsError::Policy)?;
+    let builder = match client_ca {
+        Some(pem) => builder.with_client_cert_verifier(Arc::new(CertificateRequest {
+            verifier: client_cas::verifier(pem)?,
+        })),
+        None => builder.with_no_client_auth(),
+    };
+    let mut config = builder.with_cert_resolver(Arc::<Certificates>::clone(certificates));
+    config.alpn_protocols = options
+        .application_protocols
+        .iter()
+        .map(|name| name.as_bytes().to_vec())
+        .collect();
+    // Stateless tickets under keys that rotate (RFC 5077 §5.5): resuming costs no server memory.
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.ticketer = Arc::new(TicketsUnlessClientCertificate(
+        Ticketer::new().map_err(TlsError::Policy)?,
+    ));
+    // Clients that open several connections at once use a ticket for each (RFC 8446 §C.4).
+    config.send_tls13_tickets = 2;
+    Ok(config)
 }
 
 /// The certificates of a listener.

@@ -294,3 +294,50 @@ fn unusable_files_yield_specific_errors() {
         Err(TlsError::NoCertificate)
     ));
 }
+
+/// RFC 8446 §4.1.4. The client sends the key share of its first group.
+#[tokio::test]
+async fn client_is_asked_to_retry_only_for_a_post_quantum_group() {
+    use rustls::HandshakeKind::{Full, FullWithHelloRetryRequest};
+    use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
+    use rustls::crypto::{CryptoProvider, aws_lc_rs};
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject;
+
+    let mail = Mail::new(&[&["mail.example.org"]]);
+    let root = [CertificateDer::from_pem_slice(mail.authority.certificate_pem().as_bytes()).unwrap()];
+    for (kx_groups, chosen, kind) in [
+        (vec![X25519, SECP256R1, SECP384R1], X25519, Full),
+        (vec![SECP256R1, SECP384R1, X25519], SECP256R1, Full),
+        (vec![SECP384R1, SECP256R1], SECP384R1, Full),
+        (vec![SECP384R1], SECP384R1, Full),
+        (vec![X25519MLKEM768, X25519, SECP384R1], X25519MLKEM768, Full),
+        (
+            vec![X25519, SECP384R1, X25519MLKEM768],
+            X25519MLKEM768,
+            FullWithHelloRetryRequest,
+        ),
+    ] {
+        let provider = CryptoProvider {
+            kx_groups,
+            ..aws_lc_rs::default_provider()
+        };
+        let config =
+            rustls::ClientConfig::builder_with_details(Arc::new(provider), Arc::new(Clock::fixed(today())))
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(crate::certificate::roots(&root).unwrap())
+                .with_no_client_auth();
+        let (near, far) = tokio::io::duplex(64 * 1024);
+        let connect = tokio_rustls::TlsConnector::from(Arc::new(config))
+            .connect("mail.example.org".try_into().unwrap(), near);
+        let (client, server) = tokio::join!(connect, mail.server.accept(far, DEADLINE));
+        server.unwrap();
+        let (_, connection) = client.unwrap().into_inner();
+        assert_eq!(
+            connection.negotiated_key_exchange_group().unwrap().name(),
+            chosen.name()
+        );
+        assert_eq!(connection.handshake_kind(), Some(kind), "{chosen:?}");
+    }
+}
