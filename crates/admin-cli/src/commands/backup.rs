@@ -311,8 +311,21 @@ fn list_groups(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(),
                 "A group with an earlier UNTIL has saved no change since then."
             )?;
         }
+        if has_added_group(groups) {
+            writeln!(
+                console.output,
+                "Accounts that moved into a newer group can be restored to earlier times too: `facteur backup list ADDRESS` shows them."
+            )?;
+        }
     }
     Ok(())
+}
+
+/// Returns whether the backups of the last group begin much later than those of the first, as after a split.
+fn has_added_group(groups: &[GroupBackups]) -> bool {
+    let begin = |group: Option<&GroupBackups>| Some(spans_of(group?).first()?.0);
+    let begins = begin(groups.first()).zip(begin(groups.last()));
+    begins.is_some_and(|(first, last)| first.after(std::time::Duration::from_hours(2)) < last)
 }
 
 /// Returns the spans to which a group can be restored, oldest first. A backup run without later changes is a

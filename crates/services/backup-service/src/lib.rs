@@ -20,6 +20,7 @@ mod lost_site;
 mod node_backups;
 mod requests;
 mod restore;
+mod restore_points;
 mod scheduler;
 mod service;
 mod show;

@@ -11,21 +11,19 @@ use futures::future::try_join_all;
 use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups, Bytes,
-    ClusterBackups, GroupBackups, ObservedDestination, RestoreProgress, RestoreRequest, SavedAccounts,
-    VerifyStep,
+    ClusterBackups, ObservedDestination, RestoreProgress, RestoreRequest, SavedAccounts, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
 use mailstore::{AccountId, ClusterId, GroupId, NodeId, Outage, Rejection, StoreError};
-use mailstore_engine::read;
 use topology::{BackupStep, Epoch};
 
 use crate::error::store_error;
 use crate::identity::{Resolution, ambiguous};
 use crate::node_backups::NodeBackups;
 use crate::restore::{Outlook, Restorer, catch_up};
-use crate::show;
+use crate::{restore_points, show};
 
 /// Interval between progress reports.
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -181,45 +179,16 @@ impl Backups for BackupService {
         account: Option<&AccountSelector>,
     ) -> Result<BackupList, StoreError> {
         let repository = self.repository(from).await?;
-        let mut created = Timestamp(0);
-        let groups = match account {
+        let saved = match account {
             Some(account) => {
-                let (_, found, _) = self.find(&repository, account, None).await?;
-                // A restored account may have older backups under the same ID.
-                let original = read::account(&found.rows)?.filter(|account| account.restoration.is_none());
-                created = original.map_or(created, |account| account.created);
-                vec![found.group]
+                let (resolved, found, state) = self.find(&repository, account, None).await?;
+                restore_points::of_account(&repository, resolved.id, found, state).await
             }
-            None => repository
-                .expected_groups(self.last_group(&repository))
-                .await
-                .map_err(store_error)?,
+            None => restore_points::of_cluster(&repository, self.last_group(&repository)).await,
         };
-        let mut saved = Vec::with_capacity(groups.len());
-        for group in groups {
-            let overview = repository.group(group).overview().await.map_err(store_error)?;
-            let windows = overview
-                .pitr_windows
-                .into_iter()
-                .filter(|(_, until)| *until >= created);
-            saved.push(GroupBackups {
-                group,
-                pitr_windows: windows
-                    .map(|(since, until)| (since.max(created), until))
-                    .collect(),
-                states: overview
-                    .states
-                    .into_iter()
-                    .filter(|state| *state >= created)
-                    .collect(),
-                accounts: overview.accounts,
-                messages: overview.messages,
-                bytes: overview.bytes,
-            });
-        }
         Ok(BackupList {
             cluster: repository.cluster(),
-            groups: saved,
+            groups: saved.map_err(store_error)?,
             others: others(&repository).await.map_err(store_error)?,
         })
     }

@@ -139,9 +139,14 @@ impl Repository {
                 }
             }
         }
+        // The source releases slots a moment before the target owns them.
+        let hint = at.map_or(
+            "",
+            |_| "; if they were moving at that time, choose one a minute earlier or later",
+        );
         for (target, slots) in coverage.uncovered() {
             let detail = format!(
-                "the backup of this group lacks the accounts of {} that had moved to it",
+                "the backup of this group lacks the accounts of {} that had moved to it{hint}",
                 counted(slots, "slot")
             );
             coverage.damage.insert(self.group(target).damage("lines", detail));

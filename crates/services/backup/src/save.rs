@@ -194,7 +194,6 @@ impl Saver<'_> {
     }
 
     async fn account(&mut self, id: AccountId, before: Option<&SavedAccount>) -> Result<()> {
-        self.progress.accounts.fetch_add(1, Ordering::Relaxed);
         // Bodies that no replica had may be back.
         let is_complete = |before: &&SavedAccount| before.rows.iter().all(|item| self.known.contains(item));
         let before = before.filter(|before| before.lost == 0).filter(is_complete);
@@ -202,6 +201,7 @@ impl Saver<'_> {
         let (index, rows) = match self.source.rows(Subject::Account(id), known).await? {
             SubjectState::Gone => return Ok(()),
             SubjectState::Unchanged => {
+                self.progress.accounts.fetch_add(1, Ordering::Relaxed);
                 self.run.accounts.extend(before.cloned());
                 return Ok(());
             }
@@ -212,6 +212,7 @@ impl Saver<'_> {
         let Some(account) = account else {
             return Ok(());
         };
+        self.progress.accounts.fetch_add(1, Ordering::Relaxed);
         let is_half_restored = account.is_being_restored().into();
         self.progress
             .half_restored

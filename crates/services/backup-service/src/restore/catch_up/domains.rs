@@ -1,11 +1,12 @@
 //! Catches up with the settings of domains, one field at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt;
 use mailstore::StoreError;
 use mailstore::domain::{Domain, DomainChange, DomainField, DomainName, DomainSettings};
 use mailstore::ports::TenantAdministration;
+use mailstore::slots::SlotState;
 
 use super::saved_group::SavedGroup;
 use super::{CatchUp, merge};
@@ -16,16 +17,28 @@ use crate::restore::target::Target;
 #[derive(Default)]
 pub(super) struct SavedDomains {
     at_fork: BTreeMap<DomainName, Domain>,
+    /// Those of them whose slot ended up in a group that was read. The absence of any other says nothing.
+    expected: BTreeSet<DomainName>,
     /// Each with whether its state at the fork is known.
     abandoned: BTreeMap<DomainName, (Domain, bool)>,
 }
 
 impl SavedDomains {
     pub(super) fn add(&mut self, group: &SavedGroup) -> Result<(), StoreError> {
-        for state in &group.at_fork {
-            let domains = state.domains().map_err(store_error)?.into_iter();
-            self.at_fork
-                .extend(domains.map(|domain| (domain.name.clone(), domain)));
+        for (nth, state) in group.at_fork.iter().enumerate() {
+            for domain in state.domains().map_err(store_error)? {
+                let is_here = match group
+                    .last
+                    .slot_state(domain.name.id().slot())
+                    .map_err(store_error)?
+                {
+                    Some(SlotState::Owned { .. } | SlotState::Frozen { .. }) => true,
+                    Some(SlotState::Released { .. } | SlotState::Arriving { .. }) => false,
+                    None => nth == 0 && group.has_own_fork,
+                };
+                self.expected.extend(is_here.then(|| domain.name.clone()));
+                self.at_fork.insert(domain.name.clone(), domain);
+            }
         }
         let has_fork = !group.at_fork.is_empty() || group.common_index == Some(backup::EMPTY_GROUP_INDEX);
         let is_fork_known = group.includes_fork && has_fork && group.last.damage().is_empty();
@@ -69,7 +82,11 @@ impl CatchUp<'_> {
                 }
             }
         }
-        for name in saved.at_fork.into_keys() {
+        for name in saved
+            .at_fork
+            .into_keys()
+            .filter(|name| saved.expected.contains(name))
+        {
             if router.look_up_domain(&name).await?.domain.is_some() {
                 report.conflict(format!(
                     "domain {name}: removed in the backup; it stays until `facteur domain remove`"

@@ -20,6 +20,8 @@ pub(super) struct SavedGroup {
     pub(super) last: GroupState,
     /// The group at the fork, if the backup has that, followed by the groups from which slots have arrived since.
     pub(super) at_fork: Vec<GroupState>,
+    /// Whether the first of those is this group.
+    pub(super) has_own_fork: bool,
     /// The index of the fork, if the history passes through it. That of another recovery may have begun earlier.
     pub(super) common_index: Option<u64>,
     /// Whether the history has all changes up to the fork: it passes through it, or has caught up with the one that does.
@@ -82,6 +84,7 @@ impl CatchUp<'_> {
         }
         origins.remove(&id);
         let earlier_accounts = own.as_ref().map(GroupState::accounts).unwrap_or_default();
+        let has_own_fork = own.is_some();
         let mut at_fork = Vec::from_iter(own);
         for origin in origins {
             at_fork.extend(self.state_at_fork(origin).await?);
@@ -99,6 +102,7 @@ impl CatchUp<'_> {
             id,
             last,
             at_fork,
+            has_own_fork,
             common_index,
             includes_fork,
             has_accounts: matches!(self.forks[&id], Fork::HasAccounts(_)),
