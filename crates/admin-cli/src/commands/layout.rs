@@ -4,10 +4,12 @@ pub(super) mod plan;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use cluster_state::{SplitState, format_groups};
 use mailstore::ids::NodeId;
+use tokio::time::Instant;
 use topology::{Command, Hold, LayoutStep, NodeState, Topology};
 
 use super::node::POLL_INTERVAL;
@@ -19,6 +21,9 @@ use crate::error::CliError;
 use crate::output::progress::{Part, Progress};
 use crate::output::{Format, confirm};
 use crate::snapshot::{ClusterSnapshot, ReplicaChange, known};
+
+/// How long `apply` waits for a node to free the space of replicas that have left it. Nodes compact once a minute.
+const COMPACTION_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// Subcommands of `layout`.
 #[derive(Clone, Debug, Subcommand)]
@@ -205,6 +210,7 @@ async fn await_balance(
     let mut progress = Progress::begin("changes", console);
     let mut reported = BTreeSet::new();
     let mut causes = BTreeSet::new();
+    let mut last_busy = Instant::now();
     let (end, left) = loop {
         let now = unpaused_snapshot(service).await?;
         let left = steps_left(&now, planned);
@@ -212,7 +218,9 @@ async fn await_balance(
         check_splits(&now, &splits)?;
         progress.show(&parts(&now, &left, &splits), console)?;
         let steps = now.rebalance_plan().steps;
-        if steps.is_empty() && splits.is_empty() {
+        if !steps.is_empty() || !splits.is_empty() {
+            last_busy = Instant::now();
+        } else if !awaits_compaction(&now, &left) || last_busy.elapsed() >= COMPACTION_TIME_MAX {
             break (now, left);
         }
         if let Some(cause) = standstill(&now, &steps, &splits).filter(|cause| causes.insert(cause.clone())) {
@@ -238,6 +246,16 @@ async fn await_balance(
     service.submit(Command::SetBalancing(false)).await??;
     check_moves(snapshot, &end, &left)?;
     check_zones(&end.topology)
+}
+
+/// Returns whether a balancing move waits for space. By its share, the destination has that space, so garbage takes it.
+fn awaits_compaction(now: &ClusterSnapshot, left: &[ReplicaChange]) -> bool {
+    let balancing = Vec::from_iter(
+        left.iter()
+            .filter(|step| step.reason == ReplicaChange::BALANCE)
+            .cloned(),
+    );
+    now.shares().is_some() && !full_nodes(now, &balancing).is_empty()
 }
 
 /// Describes the destinations that lack the space for one of the steps.

@@ -164,7 +164,8 @@ async fn print_join_instructions(
     let seeds: Vec<String> = seeds.map(|node| format!("{:?}", node.address)).collect();
     if seeds.is_empty() {
         return Err(CliError::InvalidState(
-            "no active node advertises an address; set `cluster.advertise` and `listen.rpc`",
+            "no active node advertises an address; set `listen.rpc` and `cluster.advertise`, list that address in \
+             `cluster.seeds` too, and restart the server",
         ));
     }
     write!(

@@ -176,7 +176,7 @@ impl ClusterState {
             Hold::Unmeasured(group) => format!("group {} has not been measured yet", group.0),
             Hold::Changing(group) => format!("the replicas of group {} are changing", group.0),
             Hold::Redundancy(group) => format!("group {} lacks voters, zones or current standbys", group.0),
-            Hold::NoSpace => "too few active nodes have the disk space".to_owned(),
+            Hold::NoSpace => "too few nodes are active, respond and have the disk space".to_owned(),
             Hold::GroupLimit => "the cluster has the maximum number of groups".to_owned(),
         }
     }

@@ -85,7 +85,11 @@ impl BlobStore {
                 .free_bytes()?
                 .saturating_sub(self.reserve_bytes()),
         );
-        if spare * 100 >= (spare + u128::from(self.usage().bytes)) * FILLING_FREE_PERCENT {
+        // A node that has reached its reserve leads again only with a quarter of the reserve to spare.
+        let is_clear_of_reserve = spare * 2 >= u128::from(self.reserve_bytes());
+        if is_clear_of_reserve
+            && spare * 100 >= (spare + u128::from(self.usage().bytes)) * FILLING_FREE_PERCENT
+        {
             return Ok(CompactionStep::Idle);
         }
         self.step(FILLING_LIVE_PERCENT, None)

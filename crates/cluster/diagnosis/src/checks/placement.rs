@@ -145,21 +145,25 @@ fn filling_disks(state: &ClusterState) -> Vec<Problem> {
     problems.filter(|problem| problem.fix.command != WATCH).collect()
 }
 
-/// Reports the nodes without a limit beside others that have one. They do not measure the groups that they lead.
+/// Reports limits that differ. The controller's applies, and a node without one does not measure the groups that it leads.
 fn differing_limits(state: &ClusterState) -> Option<Problem> {
     let reports = state
         .reports
         .values()
         .filter(|report| !state.topology.is_remote(report.node));
     let limits = reports.filter_map(|report| Some((report.node, report.layout.as_ref()?.group_bytes_max)));
-    let (unset, set): (Vec<_>, Vec<_>) = limits.partition(|(_, limit)| *limit == 0);
-    let names = Vec::from_iter(unset.iter().map(|(node, _)| state.name(*node))).join(", ");
-    let text = format!("some groups cannot split, because `cluster.group_bytes_max` is not set on {names}");
+    let (lowest, low) = limits.clone().min_by_key(|(_, limit)| *limit)?;
+    let (highest, high) = limits.max_by_key(|(_, limit)| *limit)?;
+    let text = format!(
+        "{} differs from {} in `cluster.group_bytes_max`",
+        state.name(lowest),
+        state.name(highest)
+    );
     let fix = Fix::new(
         "Give all storage nodes the same value, and restart those that change.",
         "facteur config show",
     );
-    (!unset.is_empty() && !set.is_empty()).then(|| Problem::new(Check::Disks, &text, fix))
+    (low != high).then(|| Problem::new(Check::Disks, &text, fix))
 }
 
 /// Reports the groups that should split, unless the cluster will split them.
@@ -213,7 +217,7 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
     );
     problem(
         stuck.collect(),
-        "too large, and too few active nodes have the disk space for a split",
+        "too large, and too few nodes are active, respond and have the disk space for a split",
         fix,
     )
 }
