@@ -86,6 +86,16 @@ impl Disk {
         fadvise(&image, 0, None, Advice::DontNeed).expect("an evicted image");
     }
 
+    /// Returns its free space.
+    ///
+    /// # Panics
+    /// If that cannot be read.
+    #[must_use]
+    pub fn free_bytes(&self) -> u64 {
+        let space = statvfs(&self.mount).expect("file system statistics");
+        space.f_bavail.saturating_mul(space.f_frsize)
+    }
+
     /// Fills it until only `bytes_left` bytes are free.
     ///
     /// # Panics
@@ -94,9 +104,7 @@ impl Disk {
     pub fn fill_up_to(&self, bytes_left: u64) -> Filler {
         let path = self.mount.join("filler");
         let file = File::create(&path).expect("a file to fill the disk with");
-        let space = statvfs(&self.mount).expect("file system statistics");
-        let free = space.f_bavail.saturating_mul(space.f_frsize);
-        let length = free.saturating_sub(bytes_left);
+        let length = self.free_bytes().saturating_sub(bytes_left);
         allocate(&file, length);
         Filler { path }
     }

@@ -11,6 +11,7 @@
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 //! [`backlog`] measures them beside busy deliveries.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
+//! [`filling`] measures how full unequal disks get, and [`splits`] follows a cluster that only gains machines.
 //! [`jmap`] measures JMAP on a large account.
 //! [`sites`] measures the lag of a second site, and APPEND while its link is stalled.
 
@@ -20,6 +21,7 @@ pub mod capacity;
 mod cgroup;
 mod checks;
 pub mod fairness;
+pub mod filling;
 pub mod idle;
 pub mod import_and_backup;
 pub mod jmap;
@@ -32,6 +34,7 @@ pub mod recovery;
 pub mod repair;
 pub mod scaling;
 pub mod sites;
+pub mod splits;
 pub mod stalls;
 pub mod support;
 pub mod telemetry;
@@ -58,7 +61,7 @@ impl fmt::Display for BenchmarkResult {
 }
 
 /// Returns a percentile of sorted values.
-fn percentile(sorted: &[Duration], share: usize) -> Duration {
+pub(crate) fn percentile(sorted: &[Duration], share: usize) -> Duration {
     let index = (sorted.len() * share).div_ceil(100).saturating_sub(1);
     sorted.get(index).copied().unwrap_or_default()
 }

@@ -296,6 +296,16 @@ impl Server {
         ended.text()
     }
 
+    /// Runs an admin command against it and returns its JSON output, whatever its exit status.
+    ///
+    /// # Panics
+    /// If the command prints no JSON.
+    #[must_use]
+    pub fn admin_json(&self, arguments: &[&str]) -> serde_json::Value {
+        let ended = self.administer(&[arguments, &["--output", "json"]].concat(), "");
+        serde_json::from_slice(&ended.output).unwrap_or_else(|_| fail(&ended.to_string()))
+    }
+
     /// Asserts that a check of `facteur doctor` is in use and passes.
     ///
     /// # Panics

@@ -1,25 +1,21 @@
 //! Takes a cluster of many storage nodes through the loss of a zone and a rolling restart, under load, and then compares all
 //! acknowledged mail. Two runs of different sizes show what grows faster than the number of nodes.
 
-mod ledger;
-
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::BenchmarkResult;
 use crate::cluster::{Cluster, Plan};
 use crate::comparison::variant::lift_limits;
+use crate::leaders::Leaders;
+use crate::ledger::{Ledger, Load, add_accounts};
 use crate::network::Party;
-use crate::server::PASSWORD;
-use crate::{Program, Scratch, Server, log, usage, wait, watch};
-use ledger::{Ledger, address};
+use crate::{Server, log, mail, usage, wait, watch};
 
 const ZONES: usize = 3;
-/// Accounts per command, so that none reaches the harness's time limit, and the number of concurrent commands.
-const ACCOUNT_BATCH: usize = 1_000;
-const ACCOUNT_COMMANDS: usize = 4;
 /// A step that takes longer counts as a hang.
 const STEP_TIME_MAX: Duration = Duration::from_secs(300);
+/// Longer than a leader waits before it hands its group to the preferred replica.
+const QUIET_TIME: Duration = Duration::from_secs(10);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
@@ -40,6 +36,9 @@ pub struct Options {
     /// Duration of the load without a fault, and of the zone's absence, in seconds.
     #[arg(long, default_value_t = 30)]
     pub seconds: u64,
+    /// Drain each node for its restart, as in an upgrade.
+    #[arg(long)]
+    pub drain: bool,
 }
 
 /// Runs the trial and reports its figures.
@@ -68,8 +67,14 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         "CPU of an idle node, in cores",
         format!("{:.4}", idle_cores(&cluster)),
     );
+    report("drain of one node", drain_one(&cluster.nodes[0])?);
 
-    let ledger = Ledger::begin(&cluster.proxies, options.accounts);
+    let load = Load {
+        accounts: options.accounts,
+        clients: 8,
+        message,
+    };
+    let ledger = Ledger::begin(&cluster.proxies, load);
     wait::pass(period);
     report("without a fault", ledger.take_figures());
     cluster
@@ -87,22 +92,17 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         &format!("return of the zone, {} s", began.elapsed().as_secs()),
         ledger.take_figures(),
     );
+    let before = quiet_leaders(&cluster.nodes[0])?;
     let began = Instant::now();
-    for node in &mut cluster.nodes {
-        node.stop();
-        node.restart();
-        let metrics = watch::address(node);
-        let is_ready = || {
-            watch::get_from(metrics, "/readyz")
-                .ok()
-                .filter(|response| response.status == 200)
-        };
-        wait::within(STEP_TIME_MAX, is_ready).ok_or("a restarted node did not become ready")?;
-    }
+    restart_each(&mut cluster, options.drain)?;
     report(
         &format!("rolling restart, {} s", began.elapsed().as_secs()),
         ledger.take_figures(),
     );
+    let moves = quiet_leaders(&cluster.nodes[0])?.moves_since(&before);
+    let most = moves.values().max().unwrap_or(&0);
+    let all: u64 = moves.values().sum();
+    report("moves of leaders", format!("{all}; at most {most} of one"));
 
     let peak = cluster
         .nodes
@@ -115,7 +115,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     );
     report(
         "acknowledged messages, all found unchanged",
-        ledger.end_and_compare()?.to_string(),
+        ledger.end().compare(cluster.access())?.to_string(),
     );
     await_rest(&cluster.nodes[0])?;
     let (_, took) = crate::cluster::timed(|| cluster.nodes[0].administer(&["doctor"], ""));
@@ -146,6 +146,64 @@ fn start(options: &Options) -> Cluster {
     })
 }
 
+/// Every tenth message is too large for a log entry.
+fn message(subject: &str, number: u64) -> Vec<u8> {
+    mail::large_message(subject, if number % 20 < 2 { 200_000 } else { 4_000 })
+}
+
+/// Drains and uncordons a node, and describes how many leaders moved.
+fn drain_one(node: &Server) -> Result<String, String> {
+    let before = quiet_leaders(node)?;
+    node.admin_ok(&["node", "drain", "node-2"]);
+    let drained = quiet_leaders(node)?;
+    node.admin_ok(&["node", "uncordon", "node-2"]);
+    Ok(format!(
+        "it led {} groups; {} leaders moved, and {} after uncordon",
+        before.led_by("node-2").len(),
+        drained.moves_since(&before).len(),
+        quiet_leaders(node)?.moves_since(&drained).len()
+    ))
+}
+
+fn restart_each(cluster: &mut Cluster, drains: bool) -> Result<(), String> {
+    for (node, number) in cluster.nodes.iter_mut().zip(1..) {
+        let name = format!("node-{number}");
+        if drains {
+            // It is refused while the previous node is catching up.
+            let drain = || {
+                node.administer(&["node", "drain", &name], "")
+                    .status
+                    .success()
+                    .then_some(())
+            };
+            wait::within(STEP_TIME_MAX, drain).ok_or("a node could not be drained")?;
+        }
+        node.stop();
+        node.restart();
+        let metrics = watch::address(node);
+        let is_ready = || {
+            watch::get_from(metrics, "/readyz")
+                .ok()
+                .filter(|response| response.status == 200)
+        };
+        wait::within(STEP_TIME_MAX, is_ready).ok_or("a restarted node did not become ready")?;
+        if drains {
+            node.admin_ok(&["node", "uncordon", &name]);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the leaders once they have stopped moving.
+fn quiet_leaders(node: &Server) -> Result<Leaders, &'static str> {
+    let quiet = wait::within(STEP_TIME_MAX, || {
+        let before = Leaders::read(node);
+        wait::pass(QUIET_TIME);
+        (Leaders::read(node) == before).then_some(before)
+    });
+    quiet.ok_or("the leaders kept moving")
+}
+
 /// Waits until the cluster has no problem, and no replica is being moved.
 fn await_rest(node: &Server) -> Result<(), String> {
     let mut shown = String::new();
@@ -158,27 +216,6 @@ fn await_rest(node: &Server) -> Result<(), String> {
         (is_at_rest && status["problems"].as_array()?.is_empty()).then_some(())
     });
     rested.ok_or_else(|| format!("the cluster did not come to rest: {shown}"))
-}
-
-fn add_accounts(cluster: &Cluster, count: usize) {
-    let hash = Program::new("doveadm")
-        .arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-r", "1000", "-p", PASSWORD])
-        .succeed();
-    let (scratch, next) = (Scratch::new(), AtomicUsize::new(0));
-    let add = |node: &Server| {
-        let starts = std::iter::repeat_with(|| next.fetch_add(ACCOUNT_BATCH, Ordering::Relaxed));
-        for first in starts.take_while(|first| *first < count) {
-            let numbers = first..count.min(first + ACCOUNT_BATCH);
-            let lines: String = numbers.map(|number| address(number) + ":" + &hash).collect();
-            let file = scratch.file(&first.to_string(), lines);
-            node.admin_ok(&["account", "add", "--file", &file.to_string_lossy()]);
-        }
-    };
-    std::thread::scope(|scope| {
-        for node in cluster.nodes.iter().take(ACCOUNT_COMMANDS) {
-            scope.spawn(|| add(node));
-        }
-    });
 }
 
 /// Returns the mean over all nodes, once their groups have quiesced.

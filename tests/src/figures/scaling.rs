@@ -1,7 +1,7 @@
 //! How throughput grows with the number of storage nodes. Each has a small CPU quota, so that one machine can stand in
 //! for many.
 
-mod plot;
+pub(super) mod plot;
 
 use std::path::{Path, PathBuf};
 

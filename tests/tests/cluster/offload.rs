@@ -41,7 +41,7 @@ fn offload(server: &Server) {
     assert!(done.starts_with("Offloaded 3 messages"), "{done}");
 }
 
-fn to_directory(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
+pub(super) fn to_directory(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
     options
         .set("backup", "destination", &format!("{:?}", scratch.join("backup")))
         .set("offload", "destination", &format!("{:?}", scratch.join("old")))

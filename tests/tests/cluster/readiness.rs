@@ -38,13 +38,15 @@ fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_r
     });
     let node = &cluster.nodes[2];
     await_all_is_well(node);
-    let replicas = || {
+    // Group 0 takes no share of a disk, so either node of the first zone may hold it.
+    let replicas_by_zone = || {
         let members = json(node, ["cluster", "members"]);
-        [0, 1, 2, 3].map(|index| members[index]["replicas"].as_u64().expect("a count"))
+        let on = |index: usize| members[index]["replicas"].as_u64().expect("a count");
+        [on(0) + on(1), on(2), on(3)]
     };
     assert_eq!(
-        replicas(),
-        [1, 1, 2, 2],
+        replicas_by_zone(),
+        [2, 2, 2],
         "two groups, each with one voter in every zone"
     );
 
@@ -65,7 +67,7 @@ fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_r
     });
     node.admin_ok(&["layout", "apply", "--yes"]);
     await_all_is_well(node);
-    assert_eq!(replicas(), [1, 1, 2, 2]);
+    assert_eq!(replicas_by_zone(), [2, 2, 2]);
 }
 
 #[test]

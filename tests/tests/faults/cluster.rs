@@ -13,6 +13,7 @@ mod pause;
 mod power;
 mod processes;
 mod stall;
+mod unequal_disks;
 
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use super::Series;
 
 /// Both colours have a contrast of about 4:1 on white and on a dark page, so the image needs no background.
-const INK: &str = "#737c87";
-const BAR: &str = "#2f81f7";
+pub(crate) const INK: &str = "#737c87";
+pub(crate) const BAR: &str = "#2f81f7";
 const PANEL_WIDTH: f64 = 240.0;
 const MARGIN: f64 = 20.0;
 const AXIS_Y: f64 = 190.0;

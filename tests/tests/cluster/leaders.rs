@@ -1,0 +1,74 @@
+//! Leaders stay where they are, unless their node is drained or fails, or an operator moves them.
+
+use std::collections::BTreeSet;
+
+use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::leaders::Leaders;
+
+fn moved(before: &Leaders, after: &Leaders) -> BTreeSet<u64> {
+    after.moves_since(before).into_keys().collect()
+}
+
+/// Starts six nodes in a ring: node N leads the groups N, N + 6 and so on, which the next two nodes follow.
+fn ring() -> (Cluster, Leaders) {
+    let plan = Plan {
+        nodes: 6,
+        ..Plan::default()
+    };
+    let cluster = Cluster::build(plan, |_, options| {
+        options.slow_elections().set("storage", "groups", "24")
+    });
+    cluster.await_health();
+    let leaders = Leaders::when(&cluster.nodes[0], "the founders to lead", |now| {
+        (0..=24).all(|group| now.of(group) == format!("node-{}", group.saturating_sub(1) % 6 + 1))
+    });
+    (cluster, leaders)
+}
+
+#[test]
+fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
+    let (mut cluster, start) = ring();
+    let node = &cluster.nodes[0];
+    let drain = node.administer(&["node", "drain", "node-5"], "");
+    assert!(
+        drain.status.success() && drain.errors.contains("4 of 4 leaderships"),
+        "{drain}"
+    );
+    // With `--no-wait`, the balancer transfers these leaders. By then it would have acted on the first drain too.
+    node.admin_ok(&["node", "drain", "node-2", "--no-wait"]);
+    let drained = Leaders::when(node, "the second drain", |now| now.led_by("node-2").is_empty());
+    let displaced = &start.led_by("node-2") | &start.led_by("node-5");
+    assert_eq!(moved(&start, &drained), displaced);
+
+    let refused = node.administer(&["group", "transfer-leader", "3", "--to", "node-5"], "");
+    let cause = "node-5 cannot lead, because it is drained";
+    assert!(
+        !refused.status.success() && refused.errors.contains(cause),
+        "{refused}"
+    );
+    node.admin_ok(&["group", "transfer-leader", "3", "--to", "node-4"]);
+    let pinned = Leaders::read(node);
+    assert_eq!(moved(&drained, &pinned), [3].into());
+
+    // The balancer returns these leaders later than it would undo the transfer.
+    node.admin_ok(&["node", "uncordon", "node-2"]);
+    node.admin_ok(&["node", "uncordon", "node-5"]);
+    let returned = Leaders::when(node, "the leaders to return", |now| {
+        displaced.iter().all(|group| now.of(*group) == start.of(*group))
+    });
+    assert_eq!(moved(&pinned, &returned), displaced);
+    assert_eq!(returned.of(3), "node-4");
+
+    // No other move evens out node-3 and node-4.
+    node.admin_ok(&["group", "unpin", "3"]);
+    let unpinned = Leaders::when(node, "the group to return", |now| now.of(3) == "node-3");
+    assert_eq!(moved(&returned, &unpinned), [3].into());
+
+    // A hash ranks the successors. It divides these groups evenly, so one election that the other voter wins does no harm.
+    cluster.nodes[2].kill();
+    let end = Leaders::read(&cluster.nodes[0]);
+    let orphans = start.led_by("node-3");
+    assert_eq!(moved(&unpinned, &end), orphans);
+    let successors = BTreeSet::from_iter(orphans.iter().map(|group| end.of(*group)));
+    assert_eq!(successors, ["node-4", "node-5"].into());
+}
