@@ -18,6 +18,7 @@ pub fn options() -> WalOptions {
         queue_operations_max: 64,
         queue_bytes_max: 256 * 1024,
         cache_bytes_per_group: 600,
+        cache_bytes_max: 1_500,
         reserve_bytes: 10 * 1024,
         compaction_step_bytes: 1024,
     }
