@@ -47,8 +47,8 @@ queue: list show import retry remove*
 token: add list revoke
 cluster: init status members finalize-upgrade
 node: add cordon uncordon drain decommission* replace*
-group: list show transfer-leader add move-slots* cancel-moves show-text-index rebuild-text-index move
-layout: plan apply* watch
+group: list show transfer-leader unpin add move-slots* cancel-moves show-text-index rebuild-text-index move
+layout: plan apply* watch pause resume
 site: status add switchover* takeover* finish* remove*";
 
 fn parse(line: &str) -> Result<Arguments, clap::Error> {

@@ -134,7 +134,7 @@ fn offloading_meets_slot_moves() {
 /// In seed 2, the bucket fails for the second chunk of a message only.
 #[test]
 fn offloading_meets_operators() {
-    check_offloading(Moves::Everything, "--operators", [0, 2]);
+    check_offloading(Moves::Everything, "--operators", [2, 3]);
 }
 
 /// Checks seeds with a faulty webhook receiver and a team address.
