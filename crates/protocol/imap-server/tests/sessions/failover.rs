@@ -73,9 +73,16 @@ const SCENARIOS: &[Scenario] = &[
 async fn play(scenario: &Scenario, lost: Option<(u64, Loss)>) -> (Vec<String>, u64, bool) {
     let server = Server::local();
     let mut other = server.selected().await;
-    for text in ["first", "second", "third", "fourth"] {
+    // A small message is fetched in one call, and a large one from a stream.
+    let large = "x".repeat(mailstore::small_read::BYTES_MAX as usize);
+    for (subject, body) in [
+        ("first", "1"),
+        ("second", "2"),
+        ("third", &large),
+        ("fourth", "4"),
+    ] {
         assert!(is_ok(
-            &append(&mut other, &format!("Subject: {text}\r\n\r\n{text}\r\n")).await
+            &append(&mut other, &format!("Subject: {subject}\r\n\r\n{body}\r\n")).await
         ));
     }
     let mut peer = server.logged_in().await;

@@ -134,6 +134,8 @@ async fn failover_sheds_nobody() {
 #[tokio::test(start_paused = true)]
 async fn reset_drops_logins_and_reads_but_no_change() {
     let login = format!("LOGIN {USER} {PASSWORD}");
+    // Fetching it takes several calls.
+    let body = "x".repeat(mailstore::small_read::BYTES_MAX as usize);
     let cases = [
         (login.as_str(), false),
         ("SEARCH TEXT x", false),
@@ -143,7 +145,7 @@ async fn reset_drops_logins_and_reads_but_no_change() {
     for ((command, is_change), is_gone) in cases.into_iter().flat_map(|case| [(case, false), (case, true)]) {
         let (server, is_reset) = (Server::local(), Arc::<AtomicBool>::default());
         let mut other = server.logged_in().await;
-        append(&mut other, "Subject: x\r\n\r\n").await;
+        append(&mut other, &format!("Subject: x\r\n\r\n{body}")).await;
         let mut peer = connect(&server, 0, &is_reset).await;
         if command != login {
             peer.command("a", &login).await;
