@@ -64,11 +64,20 @@ fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
     let unpinned = Leaders::when(node, "the group to return", |now| now.of(3) == "node-3");
     assert_eq!(moved(&returned, &unpinned), [3].into());
 
-    // A hash ranks the successors. It divides these groups evenly, so one election that the other voter wins does no harm.
+    // A node that stops chooses its successors by a hash, although the IDs of these groups are all even.
+    cluster.nodes[5].stop();
+    let stopped = Leaders::when(&cluster.nodes[0], "the handover", |now| {
+        now.led_by("node-6").is_empty()
+    });
+    let handed_over = start.led_by("node-6");
+    assert_eq!(moved(&unpinned, &stopped), handed_over);
+    let successors = BTreeSet::from_iter(handed_over.iter().map(|group| stopped.of(*group)));
+    assert_eq!(successors, ["node-1", "node-2"].into());
+
+    // After a crash, the successors also depend on which voter notices it first.
     cluster.nodes[2].kill();
-    let end = Leaders::read(&cluster.nodes[0]);
-    let orphans = start.led_by("node-3");
-    assert_eq!(moved(&unpinned, &end), orphans);
-    let successors = BTreeSet::from_iter(orphans.iter().map(|group| end.of(*group)));
-    assert_eq!(successors, ["node-4", "node-5"].into());
+    let end = Leaders::when(&cluster.nodes[0], "the elections", |now| {
+        now.led_by("node-3").is_empty()
+    });
+    assert_eq!(moved(&stopped, &end), start.led_by("node-3"));
 }

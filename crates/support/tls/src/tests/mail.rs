@@ -295,10 +295,10 @@ fn unusable_files_yield_specific_errors() {
     ));
 }
 
-/// RFC 8446 §4.1.4. The client sends the key share of its first group.
+/// RFC 8446 §4.1.4. This client sends the key share of a post-quantum group, or else of its first group.
 #[tokio::test]
-async fn client_is_asked_to_retry_only_for_a_post_quantum_group() {
-    use rustls::HandshakeKind::{Full, FullWithHelloRetryRequest};
+async fn first_key_share_is_accepted() {
+    use rustls::HandshakeKind::Full;
     use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
     use rustls::crypto::{CryptoProvider, aws_lc_rs};
     use rustls::pki_types::CertificateDer;
@@ -306,17 +306,13 @@ async fn client_is_asked_to_retry_only_for_a_post_quantum_group() {
 
     let mail = Mail::new(&[&["mail.example.org"]]);
     let root = [CertificateDer::from_pem_slice(mail.authority.certificate_pem().as_bytes()).unwrap()];
-    for (kx_groups, chosen, kind) in [
-        (vec![X25519, SECP256R1, SECP384R1], X25519, Full),
-        (vec![SECP256R1, SECP384R1, X25519], SECP256R1, Full),
-        (vec![SECP384R1, SECP256R1], SECP384R1, Full),
-        (vec![SECP384R1], SECP384R1, Full),
-        (vec![X25519MLKEM768, X25519, SECP384R1], X25519MLKEM768, Full),
-        (
-            vec![X25519, SECP384R1, X25519MLKEM768],
-            X25519MLKEM768,
-            FullWithHelloRetryRequest,
-        ),
+    for (kx_groups, chosen) in [
+        (vec![X25519, SECP256R1, SECP384R1], X25519),
+        (vec![SECP256R1, SECP384R1, X25519], SECP256R1),
+        (vec![SECP384R1, SECP256R1], SECP384R1),
+        (vec![SECP384R1], SECP384R1),
+        (vec![X25519MLKEM768, X25519, SECP384R1], X25519MLKEM768),
+        (vec![X25519, SECP384R1, X25519MLKEM768], X25519MLKEM768),
     ] {
         let provider = CryptoProvider {
             kx_groups,
@@ -338,6 +334,6 @@ async fn client_is_asked_to_retry_only_for_a_post_quantum_group() {
             connection.negotiated_key_exchange_group().unwrap().name(),
             chosen.name()
         );
-        assert_eq!(connection.handshake_kind(), Some(kind), "{chosen:?}");
+        assert_eq!(connection.handshake_kind(), Some(Full), "{chosen:?}");
     }
 }
