@@ -6,7 +6,7 @@
 //!
 //! The crate deliberately knows none of the services that stand on it (search, delivery, authentication and backups),
 //! runs no background task, and does not discover leaders: it returns [`NotLeader`](mailstore::StoreError::NotLeader)
-//! and the router retries elsewhere. Start reading at [`AccountStore::propose_with`].
+//! and the router retries elsewhere. Start reading at [`AccountStore::propose`].
 
 mod authorise;
 mod body_keys;

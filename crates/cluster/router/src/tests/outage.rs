@@ -9,7 +9,7 @@ use mailstore::{GroupId, Outage, StoreError};
 use parking_lot::Mutex;
 use throttle::WaitCounts;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::fake::FakeNode;
 use crate::Router;
@@ -24,7 +24,7 @@ struct Storage {
     router: Router,
     failure: Mutex<Option<StoreError>>,
     calls: AtomicUsize,
-    served: Mutex<Vec<(Option<Subscription>, Instant)>>,
+    served: Mutex<Vec<(Option<Subscription>, tokio::time::Instant)>>,
 }
 
 impl Storage {
@@ -50,7 +50,7 @@ impl Storage {
                 None => self.router.at_leader(GROUP, call).await,
             };
             if result.is_ok() {
-                return self.served.lock().push((kind, Instant::now()));
+                return self.served.lock().push((kind, tokio::time::Instant::now()));
             }
             sleep(Duration::from_millis(500)).await;
         }
@@ -64,7 +64,7 @@ impl Storage {
     /// Ends the outage, and returns how long the calls then take.
     async fn recover(&self, calls: JoinSet<()>) -> Duration {
         *self.failure.lock() = None;
-        let began = Instant::now();
+        let began = tokio::time::Instant::now();
         calls.join_all().await;
         began.elapsed()
     }

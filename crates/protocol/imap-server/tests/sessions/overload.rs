@@ -157,7 +157,8 @@ async fn reset_drops_logins_and_reads_but_no_change() {
         peer.send(format!("c {command}\r\n").as_bytes()).await;
         is_reset.store(is_gone, Ordering::Relaxed);
         sleep(Duration::from_secs(60)).await;
-        let has_worked = server.replicas.fault_points() > calls + u64::from(command != login);
+        let is_read = command != login && !is_change;
+        let has_worked = server.replicas.fault_points() > calls + u64::from(is_read);
         assert_eq!(has_worked, is_change || !is_gone, "{command}, gone: {is_gone}");
         server.replicas.set_call_time(Duration::ZERO);
         let messages = format!("* STATUS INBOX (MESSAGES {})", 1 + u8::from(is_change));
