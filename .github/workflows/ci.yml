@@ -32,6 +32,10 @@ jobs:
           sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift
           df --human-readable .
 
+      # The runner has conda, and the container does not.
+      - name: Install mdBook
+        run: PATH="$PATH:$CONDA/bin" FACTEUR_TOOLS="$PWD/target/tools" bash .ci/install --mdbook
+
       # The tests need Debian 12, whose packages .ci/packages names, and root. They create namespaces, mount loop
       # devices and start containers, so they also need the runner's /dev and cgroups. Their data in /tmp belongs on a
       # real file system instead of the container's overlay, and --init reaps the processes that they orphan.
@@ -40,6 +44,7 @@ jobs:
           docker run --rm --init --privileged --cgroupns=host \
             --ulimit nofile=65536:65536 --sysctl net.ipv6.conf.all.disable_ipv6=0 \
             --volume /dev:/dev --volume /tmp --volume "$GITHUB_WORKSPACE:/src" --workdir /src \
+            --env FACTEUR_TOOLS=/src/target/tools \
             rust:bookworm bash -euc '
               chmod 1777 /tmp
               git config --system --add safe.directory /src

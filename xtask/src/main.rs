@@ -14,6 +14,7 @@ mod codegen;
 mod fix;
 mod fuzz;
 mod generated;
+mod manual;
 mod package;
 mod proto;
 mod release_build;
@@ -84,6 +85,7 @@ const USAGE: &str = "usage: cargo xtask <task>
                     --dist: build the server with profile `dist`, as `cargo xtask release` does
   upgrade --from R  run a rolling upgrade from revision R (the last tag, for example) to this version and back,
                     under load
+  manual            build the manual as a site in target/manual, and check its links
   package WHAT [options..]
                     build a package with profile `release`: deb, image; --binary FILE, --out DIR;
                     --dist: with profile `dist`, which needs 18 GiB of memory
@@ -134,6 +136,7 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["package", what, options @ ..] => package::package(&root, what, options),
         ["release", options @ ..] => package::release(&root, options),
         ["simulate", options @ ..] => release_build::simulate(&root, options),
+        ["manual"] => manual::build(&root).map(drop),
         ["tidy"] => tidy::check(&root),
         ["proto"] => proto::check(&root),
         ["proto", "--bless"] => proto::bless(&root),

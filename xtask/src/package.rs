@@ -2,7 +2,7 @@
 //!
 //! `deb` builds a Debian package from `deploy/debian`, `image` an OCI image from `deploy/image`. Both contain the
 //! binary and a software bill of materials ([`sbom`]). A [`release`] has both, a tarball and the chart. None needs
-//! network access.
+//! network access once the crates and mdBook are downloaded.
 
 mod deb;
 mod image;

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use crate::run::{self, say};
 use crate::stopwatch::Times;
-use crate::{proto, suites, test_build, tidy};
+use crate::{manual, proto, suites, test_build, tidy};
 
 /// One check.
 pub struct Step {
@@ -51,6 +51,9 @@ pub const LINTS: &[Step] = &[
             tool(root, "mypy", &files.lines().collect::<Vec<_>>())
         },
     ),
+    step("manual", "the manual builds, and its links work", |root| {
+        manual::build(root).map(drop)
+    }),
     step("shear", "unused dependencies", |root| {
         tool(
             root,

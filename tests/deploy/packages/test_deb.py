@@ -28,6 +28,12 @@ def test_lintian_is_clean(podman: Podman, package: Path) -> None:
     assert found == ""
 
 
+def test_manual_is_installed_as_a_site_without_compressed_files(podman: Podman, package: Path) -> None:
+    files = re.findall(r"/usr/share/doc/facteur/html/(\S+)", podman.run("dpkg-deb", "--contents", package).stdout)
+    assert {"index.html", "runbooks/NoLeader.html"} <= set(files)
+    assert [file for file in files if file.endswith(".gz")] == []
+
+
 def test_package_lifecycle(machine: Machine, older: Path, package: Path) -> None:
     machine.install(older)
     machine.serves()

@@ -69,6 +69,7 @@ def test_tarball_serves_mail(podman: Podman, release: Path, version: str) -> Non
     files = podman.directory / f"facteur-{version}"
     for name in ["README.md", "LICENSE-MIT", "notices.txt", "docs/index.md", "deploy/facteur.service"]:
         assert (files / name).is_file(), name
+    assert (files / "html/index.html").is_file()
     facteur = [str(files / "facteur"), f"--data-dir={files / 'data'}"]
     # Other tests' servers may have the default ports.
     listeners = ["imaps=127.0.0.1:2993", "lmtp=127.0.0.1:2024", "imap=", "metrics="]

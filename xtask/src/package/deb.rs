@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 use super::program::Program;
 use super::staging::{Staging, set_mode};
 use super::{notices, sbom};
+use crate::manual;
 use crate::run::{self, say};
 
 /// Shells and the file names of their completions.
@@ -78,6 +79,7 @@ fn stage_files(root: &Path, program: &Program, source: &Staging) -> Result<()> {
         source.copy(&root.join(file), file, 0o644)?;
     }
     source.copy_directory(&root.join("docs"), "docs")?;
+    source.copy_directory(&manual::build(root)?, "html")?;
     for program in EXAMPLES {
         source.copy_directory(&root.join("deploy").join(program), &format!("examples/{program}"))?;
     }

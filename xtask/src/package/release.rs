@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::program::Program;
 use super::staging::{Staging, set_mode};
 use super::{deb, image, notices, sbom};
+use crate::manual;
 use crate::run::{self, say};
 
 /// The checksums of all other files. It is written last, so a directory without it is incomplete.
@@ -20,6 +21,7 @@ const TOOLS: &[(&str, &str)] = &[
     ("dh", "debhelper"),
     ("dpkg-buildpackage", "dpkg-dev"),
     ("buildah", "buildah"),
+    ("python3", "python3"),
 ];
 
 /// What the tarball has from the repository, at the same paths, so that the manual's commands and links work in it.
@@ -77,6 +79,7 @@ pub fn make(root: &Path, program: &Program, out: &Path) -> Result<()> {
     let platform = format!("{}-linux", std::env::consts::ARCH);
     let files = Staging::new(release.path().join(&name))?;
     stage_tracked(root, SHIPPED, &files)?;
+    files.copy_directory(&manual::build(root)?, "html")?;
     files.text("components.cdx.json", &inventory.list)?;
     files.text("notices.txt", &notices)?;
     let binary = files.prepare_path("facteur")?;
