@@ -50,7 +50,7 @@ def elsewhere(podman: Podman) -> Iterator[list[str]]:
 
 
 def test_binary_serves_without_configuration(podman: Podman, service: Machine, repository: Path) -> None:
-    [commands] = shown(repository / "README.md", "Install it", "console")
+    [commands] = shown(repository / "docs/install/installation.md", "Running the binary by hand", "console")
     sample, check, serve, add = (line.partition("#")[0].strip() for line in commands.splitlines())
     service.run("systemctl", "stop", "facteur")
     service.run("sh", "-ec", f"mkdir /srv/alone\ncd /srv/alone\n{sample}\n{check}")
