@@ -2,8 +2,8 @@
 //!
 //! A manifest records its log position and the location of each subject's rows. The group's header is exactly as of
 //! that position. Every other subject was captured at or after it and records its last-modified index, so that replay
-//! skips entries already applied. Only subjects that changed since the last snapshot are rewritten; the others stay in
-//! older packs.
+//! skips entries already applied. Only subjects that changed since the last snapshot are read, and only those of their
+//! parts that differ are written; the rest stays in older packs.
 //!
 //! A manifest grows with its group, so it stays on disk and is only read and written sequentially.
 //!
@@ -11,6 +11,7 @@
 //! fsync the directory. Only then may the log be purged.
 
 mod build;
+mod cutter;
 mod error;
 mod handle;
 mod incoming;
@@ -30,7 +31,7 @@ pub(crate) use load::load;
 pub(crate) use outgoing::OutgoingSnapshot;
 pub(crate) use store::{SnapshotStore, StoredSnapshot};
 
-/// Approximate bytes of rows per part.
+/// The bytes of rows at which a part ends at the latest.
 pub(crate) const PART_BYTES: usize = 48 * 1024;
 
 #[cfg(test)]

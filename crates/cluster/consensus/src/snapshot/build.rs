@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::manifest::{Head, Header, Section};
+use super::cutter::Cutter;
+use super::manifest::{Head, Header, Part, Section};
 use super::reader::SectionReader;
 use super::store::{SnapshotStore, StoredSnapshot};
 use super::writer::SnapshotWriter;
@@ -25,10 +26,20 @@ pub(crate) struct SnapshotBuild {
     base: Option<Base>,
     /// The changed subjects that remain, in descending order, each with the entry that last changed it.
     changed: Vec<(Subject, u64)>,
-    running: Option<(Subject, Section)>,
+    running: Option<Running>,
     /// Present until the snapshot is published.
     writer: Option<SnapshotWriter>,
     written_bytes: u64,
+    reused_bytes: u64,
+}
+
+/// A changed subject whose rows are being read.
+struct Running {
+    subject: Subject,
+    section: Section,
+    cutter: Cutter,
+    /// Its parts in the previous snapshot that may stay where they are, by length and checksum.
+    reusable: BTreeMap<(usize, u32), Part>,
 }
 
 /// The previous snapshot.
@@ -37,8 +48,10 @@ struct Base {
     _stored: Arc<StoredSnapshot>,
     sections: SectionReader,
     next: Option<(Subject, Section)>,
-    /// The packs that are less than half live. Their live parts are copied.
-    sparse_packs: BTreeSet<u64>,
+    /// The parts of the changed subject that is captured next.
+    superseded: Vec<Part>,
+    /// The packs that are at least half live. The live parts of all others are copied.
+    dense_packs: BTreeSet<u64>,
 }
 
 impl SnapshotBuild {
@@ -75,10 +88,16 @@ impl SnapshotBuild {
             running: None,
             writer: Some(writer),
             written_bytes: 0,
+            reused_bytes: 0,
         })
     }
 
-    /// Returns the bytes of parts written, which determine when the next snapshot is due.
+    /// Returns the bytes of the changed subjects' parts that were read, but did not have to be written.
+    pub(crate) fn reused_bytes(&self) -> u64 {
+        self.reused_bytes
+    }
+
+    /// Returns the bytes of parts written.
     pub(crate) fn written_bytes(&self) -> u64 {
         self.written_bytes
     }
@@ -87,8 +106,8 @@ impl SnapshotBuild {
     /// free.
     pub(crate) fn step(&mut self, reserve_bytes: u64) -> Result<Option<Arc<StoredSnapshot>>, SnapshotError> {
         self.store.check_space(reserve_bytes)?;
-        if let Some((subject, section)) = self.running.take() {
-            return self.capture_more(subject, section).map(|()| None);
+        if let Some(running) = self.running.take() {
+            return self.capture_more(running).map(|()| None);
         }
         let bytes_max = self.written_bytes + PART_BYTES as u64;
         for _ in 0..STEP_SECTIONS_MAX {
@@ -118,7 +137,10 @@ impl SnapshotBuild {
         };
         base.next = base.sections.read()?;
         match changed.filter(|changed| changed.0 == subject) {
-            Some((_, index)) if *index != section.index => return Ok(None),
+            Some((_, index)) if *index != section.index => {
+                base.superseded = section.parts;
+                return Ok(None);
+            }
             // The previous snapshot captured this change already.
             Some(_) => drop(self.changed.pop()),
             None => {}
@@ -127,52 +149,81 @@ impl SnapshotBuild {
     }
 
     fn carry_over(&mut self, subject: &Subject, mut section: Section) -> Result<(), SnapshotError> {
-        let is_sparse = |base: &Base| {
-            section
-                .parts
-                .iter()
-                .any(|part| base.sparse_packs.contains(&part.pack))
-        };
-        if self.base.as_ref().is_some_and(is_sparse) {
-            for part in &mut section.parts {
+        for part in &mut section.parts {
+            if !self.may_stay(part) {
                 let bytes = self.store.read_part(part)?;
-                self.written_bytes += bytes.len() as u64;
-                *part = self.writer().add_part(&bytes)?;
+                *part = self.write_part(&bytes)?;
             }
         }
         self.add_section(subject, &section)
     }
 
+    fn may_stay(&self, part: &Part) -> bool {
+        self.base
+            .as_ref()
+            .is_some_and(|base| base.dense_packs.contains(&part.pack))
+    }
+
     fn begin_capture(&mut self, subject: Subject) -> Result<(), SnapshotError> {
+        let superseded = self
+            .base
+            .as_mut()
+            .map(|base| std::mem::take(&mut base.superseded));
+        let reusable = superseded
+            .into_iter()
+            .flatten()
+            .filter(|part| self.may_stay(part));
+        let reusable = reusable
+            .map(|part| ((part.length as usize, part.crc), part))
+            .collect();
         // A subject that has been deleted meanwhile is omitted: replay deletes it again.
         let index = self.tables.begin_capture(&subject)?;
-        self.running = index.map(|index| {
-            (
-                subject,
-                Section {
-                    index,
-                    parts: Vec::new(),
-                },
-            )
+        self.running = index.map(|index| Running {
+            subject,
+            section: Section {
+                index,
+                parts: Vec::new(),
+            },
+            cutter: Cutter::default(),
+            reusable,
         });
         Ok(())
     }
 
-    fn capture_more(&mut self, subject: Subject, mut section: Section) -> Result<(), SnapshotError> {
+    fn capture_more(&mut self, mut running: Running) -> Result<(), SnapshotError> {
         let replaced = || SnapshotError::Incomplete {
             detail: "the tables were replaced during the build".to_owned(),
         };
         let captured = self.tables.captured_rows(PART_BYTES)?.ok_or_else(replaced)?;
-        if !captured.rows.is_empty() {
-            let bytes = pack::encode_rows(&subject, captured.rows);
-            self.written_bytes += bytes.len() as u64;
-            section.parts.push(self.writer().add_part(&bytes)?);
+        for rows in running.cutter.cut(captured.rows, captured.is_last) {
+            let bytes = pack::encode_rows(&running.subject, rows);
+            let part = match running.reusable.get(&(bytes.len(), crc32c::crc32c(&bytes))) {
+                Some(old) if self.holds(old, &bytes) => {
+                    self.reused_bytes += bytes.len() as u64;
+                    *old
+                }
+                Some(_) | None => self.write_part(&bytes)?,
+            };
+            running.section.parts.push(part);
         }
         if captured.is_last {
-            return self.add_section(&subject, &section);
+            return self.add_section(&running.subject, &running.section);
         }
-        self.running = Some((subject, section));
+        self.running = Some(running);
         Ok(())
+    }
+
+    /// Compares the bytes, because a checksum proves neither that two parts are equal nor that the stored one is intact.
+    fn holds(&self, part: &Part, bytes: &[u8]) -> bool {
+        let stored = self.store.read_part(part).inspect_err(|error| {
+            tracing::warn!(%error, "failed to read a part of the previous snapshot; writing it again");
+        });
+        stored.is_ok_and(|stored| stored == bytes)
+    }
+
+    fn write_part(&mut self, bytes: &[u8]) -> Result<Part, SnapshotError> {
+        self.written_bytes += bytes.len() as u64;
+        self.writer().add_part(bytes)
     }
 
     /// Omits a subject without rows, unless it was captured at a later entry than the snapshot's position. Replay would
@@ -210,20 +261,21 @@ impl Base {
         let mut changed = changed.iter().rev().peekable();
         stored.manifest.scan(|subject, section| {
             while changed.next_if(|(other, _)| other < subject).is_some() {}
-            if changed
+            let is_unchanged = changed
                 .peek()
-                .is_none_or(|(other, index)| other != subject || *index == section.index)
-            {
+                .is_none_or(|(other, index)| other != subject || *index == section.index);
+            // Most parts of a large subject outlive a change. The next snapshot counts those that do not.
+            if is_unchanged || section.parts.len() > 1 {
                 for part in &section.parts {
                     *live_bytes.entry(part.pack).or_default() += u64::from(part.length);
                 }
             }
             Ok(())
         })?;
-        let mut sparse_packs = BTreeSet::new();
+        let mut dense_packs = BTreeSet::new();
         for (pack, live) in live_bytes {
-            if live.saturating_mul(2) < store.pack_bytes(pack)? {
-                sparse_packs.insert(pack);
+            if live.saturating_mul(2) >= store.pack_bytes(pack)? {
+                dense_packs.insert(pack);
             }
         }
         let mut sections = stored.manifest.sections();
@@ -231,7 +283,8 @@ impl Base {
             _stored: stored,
             next: sections.read()?,
             sections,
-            sparse_packs,
+            superseded: Vec::new(),
+            dense_packs,
         })
     }
 }

@@ -1,5 +1,7 @@
 //! The manifest's format, and building and transferring snapshots whose manifests take many reads.
 
+mod reuse;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

@@ -132,7 +132,7 @@ impl Applier {
     }
 
     /// Sets the threshold for the next snapshot. A large snapshot raises it, so that a few large, busy accounts are not
-    /// rewritten repeatedly to purge a little log.
+    /// read repeatedly to purge a little log.
     pub(crate) fn snapshot_wrote(&self, bytes: u64) {
         let due = &self.snapshot_due;
         let bytes_max = due.bytes_min.saturating_mul(SNAPSHOT_DELAY_FACTOR_MAX);

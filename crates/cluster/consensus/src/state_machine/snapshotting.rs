@@ -77,8 +77,15 @@ impl StateMachine {
             let (rest, stored) = self.writers.run(step).await??;
             if let Some(stored) = stored {
                 let (at, bytes) = (stored.state.last, rest.written_bytes());
-                tracing::debug!(group = self.applier.group.0, ?at, bytes, "wrote a snapshot");
-                self.applier.snapshot_wrote(bytes);
+                let reused_bytes = rest.reused_bytes();
+                tracing::debug!(
+                    group = self.applier.group.0,
+                    ?at,
+                    bytes,
+                    reused_bytes,
+                    "wrote a snapshot"
+                );
+                self.applier.snapshot_wrote(bytes + reused_bytes);
                 return Ok(stored);
             }
             build = rest;
