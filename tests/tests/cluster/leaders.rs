@@ -74,10 +74,10 @@ fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
     let successors = BTreeSet::from_iter(handed_over.iter().map(|group| stopped.of(*group)));
     assert_eq!(successors, ["node-1", "node-2"].into());
 
-    // After a crash, the successors also depend on which voter notices it first.
+    // After a crash they spread too, whichever voter wins the elections.
     cluster.nodes[2].kill();
-    let end = Leaders::when(&cluster.nodes[0], "the elections", |now| {
-        now.led_by("node-3").is_empty()
+    let end = Leaders::when(&cluster.nodes[0], "the leaders to spread", |now| {
+        [3, 9, 15, 21].map(|group| now.of(group)) == ["node-4", "node-4", "node-5", "node-5"]
     });
     assert_eq!(moved(&stopped, &end), start.led_by("node-3"));
 }

@@ -83,6 +83,7 @@ pub struct Group<M: Machine> {
     last_observed: Mutex<Option<(u64, Arc<Observation>)>>,
     campaign_changed: Notify,
     preferred: Mutex<Option<ReplicaId>>,
+    substitutes: Mutex<Vec<ReplicaId>>,
     formats: crate::Formats,
     yielded: lease_read::Yielded,
     uptime: Uptime,
@@ -302,6 +303,15 @@ impl<M: Machine> Group<M> {
     pub fn prefer_leader(&self, replica: Option<ReplicaId>) {
         let before = std::mem::replace(&mut *self.preferred.lock(), replica);
         if before != replica {
+            self.activity.record();
+        }
+    }
+
+    /// Sets the voters that may lead while the preferred leader's node is dead, in the same order on every node. Whichever voter wins
+    /// the election transfers leadership to one of them, which varies by group.
+    pub fn set_substitutes(&self, replicas: &[ReplicaId]) {
+        let before = std::mem::replace(&mut *self.substitutes.lock(), replicas.to_vec());
+        if before != replicas {
             self.activity.record();
         }
     }

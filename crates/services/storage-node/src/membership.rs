@@ -183,7 +183,7 @@ impl Membership {
             return Ok(());
         }
         self.replicas.adopt(Placement::of(topology, this)).await?;
-        self.replicas.prefer_leaders(&topology.preferred_leaders());
+        self.replicas.prefer_leaders(topology);
         Ok(())
     }
 

@@ -279,6 +279,12 @@ impl<M: Machine> Monitored for Group<M> {
         *self.preferred.lock()
     }
 
+    fn substitute(&self) -> Option<ReplicaId> {
+        let offset = usize::try_from(self.succession_offset()).ok()?;
+        let substitutes = self.substitutes.lock();
+        substitutes.get(offset.checked_rem(substitutes.len())?).copied()
+    }
+
     fn first_unapplied(&self) -> u64 {
         self.applied_end()
     }

@@ -103,6 +103,7 @@ impl<M: Machine> Group<M> {
             last_observed: Mutex::default(),
             campaign_changed: Notify::new(),
             preferred: Mutex::new(None),
+            substitutes: Mutex::default(),
             formats: parts.formats.clone(),
             yielded: super::lease_read::Yielded::default(),
             stop: CancellationToken::new(),

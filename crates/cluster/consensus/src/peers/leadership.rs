@@ -57,12 +57,19 @@ impl Peers {
             .await;
     }
 
-    /// Returns the groups whose preferred replica is ready to take over, with that replica.
+    /// Returns the groups whose preferred replica, or its substitute, is ready to take over, with that replica.
     pub(super) fn ready(&self, groups: &[ObservedReplica]) -> BTreeMap<GroupId, ReplicaId> {
         let ready = groups.iter().filter_map(|(observed, group)| {
             let preferred = group.preferred_leader()?;
-            self.may_take_over(observed, group.replica(), preferred)
-                .then_some((group.group(), preferred))
+            // Elections alone do not spread a dead node's groups: the voter that notices the death first can win them all.
+            let is_dead = |node: &NodeId| self.table.lock().is_dead(*node);
+            let to = if observed.members.get(&preferred).is_some_and(is_dead) {
+                group.substitute()?
+            } else {
+                preferred
+            };
+            self.may_take_over(observed, group.replica(), to)
+                .then_some((group.group(), to))
         });
         ready.collect()
     }

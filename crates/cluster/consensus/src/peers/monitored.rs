@@ -64,6 +64,9 @@ pub(crate) trait Monitored: Send + Sync + 'static {
     /// Returns the preferred leader.
     fn preferred_leader(&self) -> Option<ReplicaId>;
 
+    /// Returns the replica that should lead while the preferred leader's node is dead.
+    fn substitute(&self) -> Option<ReplicaId>;
+
     /// Returns the index that follows its last applied entry.
     fn first_unapplied(&self) -> u64;
 

@@ -1,11 +1,10 @@
 //! Leadership preferences and transfers.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use consensus::ReplicaId;
+use consensus::{Group, Machine, ReplicaId};
 use futures::future::BoxFuture;
-use mailstore::GroupId;
+use topology::Topology;
 
 use super::{Replicas, TOPOLOGY};
 
@@ -45,14 +44,26 @@ impl Replicas {
         self.inner.groups.decline_leadership(declines);
     }
 
-    /// Transfers locally led groups to these replicas, one at a time, as long as the targets are healthy. Groups that
-    /// are not listed keep their leader.
-    pub fn prefer_leaders(&self, preferred: &BTreeMap<GroupId, ReplicaId>) {
+    /// Transfers locally led groups to their preferred leaders, one at a time, as long as those are healthy.
+    pub fn prefer_leaders(&self, topology: &Topology) {
+        let preferred = topology.preferred_leaders();
         for group in self.inner.groups.all() {
-            group.prefer_leader(preferred.get(&group.id()).copied());
+            prefer(&group, preferred.get(&group.id()).copied(), topology);
         }
         for group in self.inner.topology.all() {
-            group.prefer_leader(preferred.get(&TOPOLOGY).copied());
+            prefer(&group, preferred.get(&TOPOLOGY).copied(), topology);
         }
     }
+}
+
+fn prefer<M: Machine>(group: &Group<M>, preferred: Option<ReplicaId>, topology: &Topology) {
+    // While its voters change, the controller may transfer a group's leadership itself.
+    let settled = topology
+        .groups
+        .get(&group.id())
+        .filter(|placed| placed.change.is_none() && topology.records_layout());
+    let voters = settled.into_iter().flat_map(|placed| &placed.replicas);
+    let others = voters.filter(|(replica, node)| Some(**replica) != preferred && topology.may_lead(**node));
+    group.set_substitutes(&Vec::from_iter(others.map(|(replica, _)| *replica)));
+    group.prefer_leader(preferred);
 }
