@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::{self, join_all};
 use futures::stream::try_unfold;
-use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt, stream};
 use mailstore::account::{Account, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -18,6 +18,7 @@ use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::AccountRouter;
+use crate::scan::Scan;
 
 /// Entries of an index that are read at once.
 const PAGE_MEMBERS: u32 = 256;
@@ -291,27 +292,88 @@ impl AccountRouter {
             .await
     }
 
+    /// Adds these accounts, and with `has_links` their aliases, to the indexes of their domains wherever they are missing.
+    ///
+    /// # Errors
+    /// The first error, after all accounts have been checked whose domains are available.
+    pub async fn reconcile_members(
+        &self,
+        accounts: BoxStream<Result<AccountInfo, StoreError>>,
+        has_links: bool,
+    ) -> Result<(), StoreError> {
+        let mut scan = Scan::default();
+        let mut pages = accounts.try_chunks(PAGE_MEMBERS as usize);
+        while let Some(page) = pages.try_next().await.map_err(|failed| failed.1)? {
+            let check = |info: AccountInfo| {
+                let domain = DomainName::of(&info.account.address);
+                let slot = domain.map_or(info.account.id.slot(), |name| name.id().slot());
+                let check = async move {
+                    self.reconcile_member(&info.account).await?;
+                    if has_links {
+                        self.reconcile_links_of(&info).await?;
+                    }
+                    Ok(())
+                };
+                (self.group_at(slot), check.boxed())
+            };
+            scan.run(page.into_iter().map(check).collect()).await;
+        }
+        scan.finish()
+    }
+
     /// Checks every entry of a domain's index against its account, with one call each, and corrects both.
     ///
     /// # Errors
-    /// If a group is unavailable.
+    /// The first error, after all accounts have been checked whose groups are available.
     pub async fn reconcile_domain(&self, domain: &Domain) -> Result<(), StoreError> {
+        self.reconcile_domains(vec![domain.clone()], false).await
+    }
+
+    /// Like [`reconcile_domain`](Self::reconcile_domain), for several. With `has_links`, it also drops their stale links.
+    ///
+    /// # Errors
+    /// Likewise.
+    pub async fn reconcile_domains(&self, domains: Vec<Domain>, has_links: bool) -> Result<(), StoreError> {
+        let mut scan = Scan::default();
+        for domain in &domains {
+            self.scan_entries(domain, &mut scan).await?;
+        }
+        scan.finish()?;
+        // Readers ignore a stale link, so these can wait until all groups are available.
+        if has_links {
+            for domain in &domains {
+                self.drop_stale_links(&domain.name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn scan_entries(&self, domain: &Domain, scan: &mut Scan) -> Result<(), StoreError> {
         let mut pages = self.member_pages(&domain.name, None);
         while let Some(page) = pages.try_next().await? {
-            for listed in page {
-                let (name, check) = (domain.name.clone(), self.unless_in_progress());
-                let Some((info, actual)) = self.account_in(&name, listed.account).await? else {
-                    self.change_members(release(name, listed.account, check)).await?;
-                    continue;
-                };
-                if actual != listed {
-                    self.change_members(admission(name, vec![actual], check)).await?;
-                }
-                if !domain.policy().has_same_effect(info.domain_policy) {
-                    self.adopt_policy(&info.account.address, listed.account, info.domain_policy)
-                        .await?;
-                }
-            }
+            let check = |listed: Member| {
+                (
+                    self.group_at(listed.account),
+                    self.reconcile_entry(domain, listed).boxed(),
+                )
+            };
+            scan.run(page.into_iter().map(check).collect()).await;
+        }
+        Ok(())
+    }
+
+    async fn reconcile_entry(&self, domain: &Domain, listed: Member) -> Result<(), StoreError> {
+        let name = domain.name.clone();
+        let check = self.unless_in_progress();
+        let Some((info, actual)) = self.account_in(&name, listed.account).await? else {
+            return self.change_members(release(name, listed.account, check)).await;
+        };
+        if actual != listed {
+            self.change_members(admission(name, vec![actual], check)).await?;
+        }
+        if !domain.policy().has_same_effect(info.domain_policy) {
+            self.adopt_policy(&info.account.address, listed.account, info.domain_policy)
+                .await?;
         }
         Ok(())
     }

@@ -30,6 +30,7 @@ mod recipients;
 mod removal;
 mod rename;
 mod restoration;
+mod scan;
 mod script_administration;
 mod source_keys;
 mod support;

@@ -112,25 +112,20 @@ impl Node {
         router: &AccountRouter,
         groups: &[GroupId],
     ) -> Result<(), StoreError> {
+        let mut outcome = Ok(());
         for &group in groups {
             if !self.has_domain_index() || !self.store.replication().leads(group) {
                 continue;
             }
-            let mut accounts = self.accounts(group).await?;
-            while let Some(info) = accounts.try_next().await? {
-                router.reconcile_member(&info.account).await?;
-                if self.has_domain_links() {
-                    router.reconcile_links_of(&info).await?;
-                }
-            }
-            for domain in self.domains(group).await? {
-                router.reconcile_domain(&domain).await?;
-                if self.has_domain_links() {
-                    router.drop_stale_links(&domain.name).await?;
-                }
-            }
+            let accounts = self.accounts(group).await?;
+            outcome = outcome.and(router.reconcile_members(accounts, self.has_domain_links()).await);
+            outcome = outcome.and(
+                router
+                    .reconcile_domains(self.domains(group).await?, self.has_domain_links())
+                    .await,
+            );
         }
-        Ok(())
+        outcome
     }
 
     /// Completes the changes of policy that were interrupted. Never returns.
