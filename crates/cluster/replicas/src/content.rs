@@ -277,8 +277,14 @@ impl ReferencedBlobs {
         }
     }
 
-    pub(crate) fn add(&mut self, mut blobs: Vec<BlobId>) {
+    /// Adds those of the range. The capacity doubles as usual, but exceeds `count_max` only by what is needed.
+    pub(crate) fn add(&mut self, mut blobs: Vec<BlobId>, count_max: usize) {
         blobs.retain(|blob| self.covers(*blob));
+        let needed = self.blobs.len() + blobs.len();
+        if needed > self.blobs.capacity() {
+            let capacity = (self.blobs.capacity() * 2).min(count_max).max(needed);
+            self.blobs.reserve_exact(capacity - self.blobs.len());
+        }
         self.blobs.append(&mut blobs);
     }
 

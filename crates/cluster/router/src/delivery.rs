@@ -14,7 +14,6 @@ use mailstore::ports::{
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
-use crate::lanes::Work;
 use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
@@ -240,7 +239,8 @@ async fn deliver_one(
         Err(error) => return DeliveryOutcome::Deferred(error.clone()),
     };
     let (account, detail) = (recipient.account, recipient.detail.as_deref());
-    let mut attempts = router.attempts().in_lane(Work::Delivery, account);
+    let mut attempts = router.attempts();
+    attempts.is_delivery = true;
     let delivered = router
         .at_leader_within(&mut attempts, account, |node| async move {
             node.deliver(account, detail, content.clone(), envelope).await

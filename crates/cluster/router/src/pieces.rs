@@ -55,7 +55,7 @@ impl Origin {
         let account = self.caller.actor;
         let deadline = self.router.attempts().deadline();
         Box::pin(async move {
-            let place = lanes.enter(work, account, deadline).await?;
+            let place = lanes.enter(work, account, deadline).await;
             Ok(open
                 .await?
                 .inspect(move |_| {

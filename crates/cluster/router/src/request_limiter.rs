@@ -10,7 +10,7 @@ use mailstore::ids::SessionId;
 use parking_lot::Mutex;
 use rpc::Link;
 use throttle::{AdmissionQueue, Place, Wait, WaitLog};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::durations::{NodeDurations, RequestTimer};
@@ -54,6 +54,8 @@ pub(crate) struct RequestLimiter {
     durations: Option<Arc<NodeDurations>>,
     lookups: AdmissionQueue,
     exchanges: AdmissionQueue,
+    /// Deliveries wait at a busy node, so they get only half of the permits.
+    deliveries: Arc<Semaphore>,
     pub(crate) lanes: Arc<Lanes>,
     pub(crate) waits: WaitLog,
 }
@@ -63,6 +65,8 @@ pub(crate) struct Admitted {
     permit: RequestPermit,
     place: Option<Place>,
     _turn: lanes::Place,
+    _delivery: Option<OwnedSemaphorePermit>,
+    _timed: Option<RequestTimer>,
     /// Set if the duration of the request shows how busy the node is.
     gauged: Option<Link>,
     began: Instant,
@@ -88,7 +92,6 @@ struct Waiter {
 /// The permit of a request in flight, released on drop.
 struct RequestPermit {
     limiter: RequestLimiter,
-    _timed: Option<RequestTimer>,
 }
 
 impl RequestLimiter {
@@ -101,6 +104,7 @@ impl RequestLimiter {
             lookups: AdmissionQueue::adaptive(waits.clone()),
             exchanges: AdmissionQueue::adaptive(waits.clone()),
             lanes: Arc::default(),
+            deliveries: Arc::new(Semaphore::new(limits.running_max.div_ceil(2))),
             waits,
         }
     }
@@ -121,9 +125,10 @@ impl RequestLimiter {
     /// [`StoreError::Overloaded`] if it is shed, or another error at the deadline.
     pub(crate) async fn admit(
         &self,
-        attempts: &Attempts,
+        attempts: &mut Attempts,
         link: impl FnOnce() -> Link,
     ) -> Result<Admitted, StoreError> {
+        let delivery = self.admit_delivery(attempts).await?;
         let queue = attempts.login_step.map(|step| match step {
             LoginStep::LookUp => &self.lookups,
             LoginStep::BeginExchange => &self.exchanges,
@@ -132,9 +137,7 @@ impl RequestLimiter {
         let waits = attempts.log_at(&self.waits);
         let admit = async {
             let turn = match attempts.work {
-                Some((work, account)) => {
-                    Box::pin(self.lanes.enter(work, account, attempts.deadline())).await?
-                }
+                Some((work, account)) => Box::pin(self.lanes.enter(work, account, attempts.deadline())).await,
                 None => None,
             };
             let place = match queue.zip(gauged) {
@@ -158,6 +161,9 @@ impl RequestLimiter {
                 permit,
                 place,
                 _turn: turn,
+                _delivery: delivery,
+                // The time of a delivery says how long the backlog is, not how fast the node.
+                _timed: if attempts.is_delivery { None } else { self.time() },
                 gauged,
                 began,
                 waits: waits.clone(),
@@ -167,6 +173,23 @@ impl RequestLimiter {
             waits.record(Wait::TimedOut);
             Err(StoreError::unavailable("timed out in the request queue"))
         })
+    }
+
+    /// The wait extends the deadline: the node must be able to end its own wait in time, or the outcome would be unknown.
+    async fn admit_delivery(
+        &self,
+        attempts: &mut Attempts,
+    ) -> Result<Option<OwnedSemaphorePermit>, StoreError> {
+        if !attempts.is_delivery {
+            return Ok(None);
+        }
+        let began = Instant::now();
+        let Ok(permit) = timeout_at(attempts.deadline(), Arc::clone(&self.deliveries).acquire_owned()).await
+        else {
+            return Err(StoreError::Overloaded);
+        };
+        attempts.extend(began.elapsed());
+        Ok(permit.ok())
     }
 
     /// Waits for a permit.
@@ -203,7 +226,6 @@ impl RequestLimiter {
     fn permit(&self) -> RequestPermit {
         RequestPermit {
             limiter: self.clone(),
-            _timed: self.time(),
         }
     }
 
@@ -222,7 +244,7 @@ impl Admitted {
             sleep_until(deadline.min(now + PLACE_TIME_MAX)).await;
             self.place = None;
         }
-        if !attempts.has_overtime() && now + WaitLog::LONG < deadline {
+        if !attempts.has_overtime() && !attempts.is_delivery && now + WaitLog::LONG < deadline {
             sleep_until(now + WaitLog::LONG).await;
             self.waits.record(Wait::Long);
         }

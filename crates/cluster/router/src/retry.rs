@@ -83,6 +83,8 @@ pub struct Attempts {
     pub(crate) work: Option<(Work, AccountId)>,
     /// Whether the node responds quickly unless it is busy.
     pub(crate) is_light: bool,
+    /// Whether the node lets the call wait while it is busy.
+    pub(crate) is_delivery: bool,
     /// Set if no person waits for the call.
     pub(crate) subscription: Option<Subscription>,
     /// Counts the call if its retries take long or fail.
@@ -101,6 +103,7 @@ impl Attempts {
             login_step: None,
             work: None,
             is_light: false,
+            is_delivery: false,
             subscription: None,
             waits,
             is_long: false,

@@ -106,7 +106,7 @@ impl Storage {
             engine: Arc::clone(&engine),
             transport: Arc::new(peers.clone()),
             blocking: Blocking::threads(options::blocking_threads(&context.settings)),
-            options: options::groups(&context.settings),
+            options: options::groups(&context.settings, disk_bytes(context)?),
             formats: context.formats.clone(),
             uptime: Arc::new(host::uptime),
         };
@@ -363,9 +363,12 @@ fn open_text_indexes(context: &ProcessContext) -> Result<TextIndexes, Failure> {
 ///
 /// Fails if the disk size cannot be determined.
 pub fn reserve(context: &ProcessContext) -> Result<Reserve, Failure> {
+    Ok(Reserve::of(&context.settings, disk_bytes(context)?))
+}
+
+fn disk_bytes(context: &ProcessContext) -> Result<u64, Failure> {
     let stat = rustix::fs::statvfs(context.data.path()).or_exit(Exit::Io, "failed to read the disk size")?;
-    let disk_bytes = stat.f_blocks.saturating_mul(stat.f_frsize);
-    Ok(Reserve::of(&context.settings, disk_bytes))
+    Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
 }
 
 /// Opens the Raft log.

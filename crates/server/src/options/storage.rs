@@ -28,6 +28,8 @@ const TABLE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Larger memtables save little compaction, and a start has more to replay.
 const MEMTABLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// The largest log that a disk's size alone leads to.
+const AUTO_LOG_BYTES_MAX: u64 = 1 << 30;
 /// Interval between the controller's passes over nodes and groups.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum concurrent membership changes per node, which leaves capacity for clients.
@@ -122,12 +124,14 @@ pub fn fjall(settings: &Settings, directory: PathBuf) -> FjallOptions {
     }
 }
 
-/// Returns the options of the Raft groups.
-pub fn groups(settings: &Settings) -> GroupOptions {
+/// Returns the options of the Raft groups on a disk of this size.
+pub fn groups(settings: &Settings, disk_bytes: u64) -> GroupOptions {
     let cluster = &settings.cluster;
     let snapshot_log_bytes = settings.storage.snapshot_log_bytes.bytes();
-    let log_bytes_max = GroupOptions::default()
-        .log_bytes_max
+    // A longer log means fewer snapshots. Its index is in memory, and a start reads all of it.
+    let affordable = (disk_bytes / 1000).min(MemoryBudget::of(settings).bytes.bytes() / 4);
+    let log_bytes_max = affordable
+        .clamp(GroupOptions::default().log_bytes_max, AUTO_LOG_BYTES_MAX)
         .max(snapshot_log_bytes.saturating_mul(2));
     GroupOptions {
         heartbeat_interval: cluster.heartbeat_interval,
@@ -185,6 +189,8 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         email_views_bytes_max: memory.summary_cache.as_usize().max(memory.bytes.as_usize() / 10),
         key_cache_bytes_max: memory.summary_cache.as_usize(),
         indexers: indexers(&memory),
+        sweep_bytes: memory.bytes.as_usize() / 64,
+        delivery_wait_max: settings.cluster.leaderless_timeout * 2 / 3,
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,
         hashers: count(memory.hash_threads),
@@ -395,13 +401,29 @@ mod tests {
 
     #[test]
     fn log_bound_yields_to_a_larger_snapshot_threshold_unless_it_is_set() {
-        let bound = |set: &[(&str, &str)]| groups(&testkit::settings_of(set)).log_bytes_max >> 20;
+        let bound = |set: &[(&str, &str)]| groups(&testkit::settings_of(set), 0).log_bytes_max >> 20;
         let (large, small) = (
             ("storage.snapshot_log_bytes", "1GiB"),
             ("storage.snapshot_log_bytes", "1MiB"),
         );
         assert_eq!([bound(&[]), bound(&[small]), bound(&[large])], [128, 128, 2048]);
         assert_eq!(bound(&[large, ("storage.wal_bytes_max", "16MiB")]), 16);
+    }
+
+    #[test]
+    fn log_bound_follows_the_disk_as_far_as_memory_allows() {
+        for (gigabytes, memory, mebibytes) in [
+            (50, "8GiB", 128),
+            (500, "8GiB", 476),
+            (8000, "8GiB", 1024),
+            (8000, "1GiB", 256),
+        ] {
+            let settings = testkit::settings_of(&[("server.memory_budget_bytes", memory)]);
+            assert_eq!(
+                groups(&settings, gigabytes * 1_000_000_000).log_bytes_max >> 20,
+                mebibytes
+            );
+        }
     }
 
     /// RFC 1870 §6.1: a message of the advertised SIZE is accepted.

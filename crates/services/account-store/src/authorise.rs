@@ -49,6 +49,7 @@ impl AccountStore {
     /// # Errors
     /// [`StoreError::Unauthorized`] for every failure.
     pub fn authorise(&self, caller: &Caller, right: Right) -> Result<GroupId, StoreError> {
+        self.mark_user();
         let claims = self.session(caller)?;
         let is_owner = caller.owner == caller.actor;
         let may = match right {

@@ -1,5 +1,6 @@
 //! The store, its components, and the mapping of accounts to groups.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use accounts::AccountRouter;
@@ -69,6 +70,8 @@ struct Inner {
     losses: Losses,
     tallies: Mutex<PendingTallies>,
     senders: Senders,
+    /// Whether a user has called lately.
+    user_mark: AtomicBool,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<AccountRouter>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -113,12 +116,24 @@ impl AccountStore {
             losses: Losses::default(),
             tallies: Mutex::new(tallies),
             senders: Senders::default(),
+            user_mark: AtomicBool::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
         Self {
             inner: Arc::new(inner),
         }
+    }
+
+    /// Records that a user is logging in, or that a session has called.
+    pub fn mark_user(&self) {
+        self.inner.user_mark.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether that has happened since the last call of this.
+    #[must_use]
+    pub fn take_user_mark(&self) -> bool {
+        self.inner.user_mark.swap(false, Ordering::Relaxed)
     }
 
     pub(crate) fn options(&self) -> &StoreOptions {

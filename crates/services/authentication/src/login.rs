@@ -73,6 +73,7 @@ impl Authenticator {
                 .read_barrier(self.store.group_of(account))
                 .await?;
         }
+        self.store.mark_user();
         // A proxy admits logins at the pace of this response, so it must wait for the disk as reads do.
         self.store.content_pool().wait_for_turn().await;
         if let Some(pass) = &request.handoff_token {

@@ -21,7 +21,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 #[must_use]
 pub fn visit_interval_max(location: &BackupLocation) -> Duration {
     let pause = match location {
-        BackupLocation::Directory(_) => CHECK_INTERVAL,
+        BackupLocation::Directory(_) | BackupLocation::Memory(_) => CHECK_INTERVAL,
         BackupLocation::S3(_) => S3_CHECK_INTERVAL,
     };
     // A check may wait for a silent peer.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{LogArchive, Scope};
+use consensus::Blocking;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
@@ -46,6 +47,9 @@ enum Due {
 impl BackupAgent {
     /// Backs up the groups that this node leads until the token is cancelled.
     pub(crate) async fn run(self: &Arc<Self>, stop: &CancellationToken) {
+        if matches!(self.store.environment().blocking_work(), Blocking::Inline) {
+            return self.save_until(stop).await;
+        }
         // Use a dedicated thread, so that compression and encryption do not delay mail.
         let (agent, stop, runtime) = (Arc::clone(self), stop.clone(), Handle::current());
         let saving = tokio::task::spawn_blocking(move || runtime.block_on(agent.save_until(&stop)));

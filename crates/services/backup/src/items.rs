@@ -8,6 +8,7 @@ use mailstore::BlobId;
 use packs::file::{FileId, FrameReader, Kind};
 use tokio::task::JoinSet;
 
+use crate::compute::compute;
 use crate::error::{Error, Result};
 use crate::names;
 use crate::pack::{self, HashPrefix, Index, ItemLocation, PACK_BYTES, PackIndex, short};
@@ -72,7 +73,7 @@ impl PackWriter {
         self.bytes = 0;
         self.writing.spawn(async move {
             let key = files.key().cloned();
-            let built = tokio::task::spawn_blocking(move || pack::build(key.as_ref(), &items));
+            let built = compute(move || pack::build(key.as_ref(), &items));
             let (index, data) = built.await?;
             let bytes = data.len() as u64;
             files.put(&names::pack(index.id), data).await?;
@@ -181,7 +182,7 @@ impl ItemReader {
             });
             opened.collect::<Vec<_>>()
         };
-        tokio::task::spawn_blocking(open).await.map_err(Error::from)
+        compute(open).await.map_err(Error::from)
     }
 
     /// Returns all items in order, or an error for the first one that is lost.

@@ -14,6 +14,7 @@ mod abandoned;
 mod archive;
 mod bodies;
 mod catalog;
+mod compute;
 mod coverage;
 mod error;
 mod inference;

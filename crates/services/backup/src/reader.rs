@@ -10,6 +10,7 @@ use packs::file::FileId;
 use tokio::sync::OnceCell;
 
 use crate::catalog::Catalog;
+use crate::compute::compute;
 use crate::error::{Damage, Result};
 use crate::items::ItemReader;
 use crate::names::{self, RunName, Timeline};
@@ -167,7 +168,7 @@ impl GroupFiles {
             bytes => bytes?,
         };
         let (key, id) = (self.key().cloned(), pack.id);
-        let rebuilt = tokio::task::spawn_blocking(move || PackIndex::rebuild(key.as_ref(), id, &bytes));
+        let rebuilt = compute(move || PackIndex::rebuild(key.as_ref(), id, &bytes));
         Ok((rebuilt.await?, Some(damage)))
     }
 }

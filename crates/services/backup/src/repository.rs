@@ -38,8 +38,8 @@ const CLUSTERS: &str = "clusters";
 /// Maximum number of concurrent requests.
 pub(crate) const REQUESTS_MAX: usize = 16;
 
-/// Size of the initial read of a pack's tail, which holds its index.
-const TAIL_BYTES: u64 = 64 * 1024;
+/// Size of the initial read of a pack's tail, which holds its index. A typical index has 4 kB, and a longer one gets a second request.
+const TAIL_BYTES: u64 = 16 * 1024;
 
 const MANIFEST_LOCKS: usize = 32;
 

@@ -18,6 +18,7 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 use packs::file::{self, FileId, Frames, Kind};
 
+use crate::compute::compute;
 use crate::coverage::{NO_READABLE_RUN, unsaved};
 use crate::error::{Damage, Error, Result};
 use crate::pack::{HashPrefix, short};
@@ -132,7 +133,7 @@ impl GroupFiles {
         let has_header =
             Frames::begin((self.key(), Kind::Pack), bytes.clone()).is_some_and(|frames| frames.id == id);
         let (key, all) = (self.key().cloned(), index.names().count());
-        let intact = tokio::task::spawn_blocking(move || index.intact(key.as_ref(), &bytes)).await?;
+        let intact = compute(move || index.intact(key.as_ref(), &bytes)).await?;
         let detail = match all - intact.len() {
             0 => (!has_header).then(|| "damaged (header)".to_owned()),
             lost => Some(format!("{lost} of {all} items are damaged")),

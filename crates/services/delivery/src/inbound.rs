@@ -33,6 +33,7 @@ use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::random;
+use throttle::{LanePlace, Shed};
 use topology::FeatureLevel;
 
 use crate::copies::{attach_fallbacks, copy_for, delivery_of, store_generated_content};
@@ -43,6 +44,7 @@ use crate::incoming::{Incoming, Owner, detail_names};
 use crate::mail_log::{DecisionLog, attribution, describe_delivery, log_committed};
 use crate::outgoing::Outbox;
 use crate::script_failures::ScriptFailures;
+use crate::share::DeliveryShare;
 use message_key::message_key;
 use siblings::{COPY, once_key};
 
@@ -63,6 +65,7 @@ pub struct Inbound {
     pub(crate) message_bytes_max: u64,
     pub(crate) grace_bytes: u64,
     pub(crate) logs_message_ids: bool,
+    pub(crate) share: DeliveryShare,
 }
 
 /// What an account's rows say about a delivery before it is decided.
@@ -88,6 +91,15 @@ impl DeliveryState {
 }
 
 impl Inbound {
+    /// Adapts the deliveries' share of the node. Never returns.
+    pub fn run(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.share.adapt(|| async {
+            tokio::task::yield_now().await;
+            self.store.content_pool().wait_for_turn().await;
+            self.store.take_user_mark()
+        }))
+    }
+
     /// Checks that the account accepts a message of this size now, allowing for the quota grace. A message too large for
     /// any account is rejected as such when it arrives.
     pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
@@ -182,6 +194,10 @@ impl Inbound {
         envelope: &'a DeliveryEnvelope,
     ) -> BoxFuture<'a, Result<DeliveryOutcome, StoreError>> {
         Box::pin(async move {
+            let Ok(_place) = self.await_turn(account, &content).await else {
+                // Unlike an error, this is not retried.
+                return Ok(DeliveryOutcome::Deferred(StoreError::Overloaded));
+            };
             let name = self.delivery_request_id(envelope, detail);
             let now = self.store.steady_now();
             let state = self
@@ -229,6 +245,22 @@ impl Inbound {
                 delivered => delivered,
             }
         })
+    }
+
+    /// Only a leader lets a delivery wait. Another node is about to name the leader.
+    async fn await_turn(
+        &self,
+        account: AccountId,
+        content: &DeliveryContent,
+    ) -> Result<Option<LanePlace<AccountId>>, Shed> {
+        if !self.store.replication().leads(self.store.group_of(account)) {
+            return Ok(None);
+        }
+        let bytes = match content {
+            DeliveryContent::Stored(stored) => stored.size.into(),
+            DeliveryContent::Inline(bytes) => bytes.len() as u64,
+        };
+        self.share.enter(account, bytes).await.map(Some)
     }
 
     /// Returns the request id of a delivery. Returns `None` if several recipients resolve to the account and some node

@@ -29,6 +29,7 @@ mod queues;
 mod quota_warnings;
 mod script_failures;
 mod service;
+mod share;
 mod sieve_filter;
 mod spam_training;
 mod srs;

@@ -16,6 +16,7 @@ use crate::outgoing::{Outbox, OutgoingOptions};
 use crate::owner_notices::OwnerNotifier;
 use crate::quota_warnings::{QuotaWarner, QuotaWarnings};
 use crate::script_failures::ScriptFailures;
+use crate::share::DeliveryShare;
 use crate::spam_training::{SpamFilter, SpamTraining};
 use crate::transfers::Transfers;
 use crate::webhooks::Webhooks;
@@ -37,6 +38,8 @@ pub struct DeliveryOptions {
     pub detail_filing: Option<NameStyle>,
     /// Time budget of one FILTER command.
     pub filter_budget: Duration,
+    /// How long a delivery waits for its turn at a busy node.
+    pub wait_max: Duration,
     /// Options for outgoing mail.
     pub outgoing: OutgoingOptions,
 }
@@ -51,7 +54,7 @@ pub struct DeliveryParts {
     pub spam_filter: Option<Arc<dyn SpamFilter>>,
 }
 
-/// The parts of delivery. Each owns its state and is given only the parts that it uses; all but `inbound` have a
+/// The parts of delivery. Each owns its state and is given only the parts that it uses; each has a
 /// background task, `run`.
 pub struct DeliveryService {
     /// Delivers incoming messages.
@@ -108,6 +111,7 @@ impl DeliveryService {
                 logs_message_ids: options.logs_message_ids,
                 message_bytes_max: options.message_bytes_max,
                 grace_bytes: options.grace_bytes,
+                share: DeliveryShare::new(options.wait_max),
             },
             imapsieve: ImapSieve {
                 store: store.clone(),

@@ -167,6 +167,7 @@ impl Node {
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),
             Box::pin(stop.run_until_cancelled(self.keep_dates_right())),
+            stop.run_until_cancelled(delivery.inbound.run()),
             delivery.quota_warner.run(&stop),
             delivery.script_failures.run(&stop),
             delivery.spam_training.run(&stop),

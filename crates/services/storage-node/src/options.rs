@@ -68,6 +68,10 @@ pub struct NodeOptions {
     pub login_cache: Option<LoginCacheOptions>,
     /// How long unreferenced content is kept.
     pub blob_grace: Duration,
+    /// Memory for the blob ids of a sweep. The rows of a group that has more are read several times.
+    pub sweep_bytes: usize,
+    /// How long a delivery waits for its turn at a busy node. It must be less than the caller waits.
+    pub delivery_wait_max: Duration,
     /// Options for outgoing mail.
     pub outgoing: OutgoingOptions,
     /// Whether users are notified by mail when their scripts fail.
@@ -156,6 +160,7 @@ impl NodeOptions {
             logs_message_ids: self.logs_message_ids,
             detail_filing: self.detail_filing.clone(),
             filter_budget: self.search_budget,
+            wait_max: self.delivery_wait_max,
             outgoing: self.outgoing.clone(),
         }
     }

@@ -18,12 +18,17 @@ const PERIOD_MIN: Duration = Duration::from_secs(3600);
 const PERIOD_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Attempts at a group in one turn.
 const ATTEMPTS_MAX: usize = 5;
-/// Blob ids in memory, which take 16 MB. The rows of a larger group are read once for each range of that many.
-const RANGE_BLOBS_MAX: usize = 500_000;
+/// The blob ids that a sweep holds at once even with the smallest memory budget. They take 16 MB.
+const RANGE_BLOBS_MIN: usize = 500_000;
 
 /// Returns the time in which every group is swept once.
 pub(crate) fn sweep_period(grace: Duration) -> Duration {
     grace.clamp(PERIOD_MIN, PERIOD_MAX)
+}
+
+/// Returns the size of a range of blobs. A group's rows are read once for each.
+fn range_blobs(memory_bytes: usize) -> usize {
+    (memory_bytes / size_of::<BlobId>()).max(RANGE_BLOBS_MIN)
 }
 
 /// The result of a content reconciliation.
@@ -174,7 +179,7 @@ impl Node {
             .before(self.options.blob_grace);
         let replication = self.store.replication();
         let named = replication
-            .referenced_blobs(group, after, RANGE_BLOBS_MAX)
+            .referenced_blobs(group, after, range_blobs(self.options.sweep_bytes))
             .await?;
         let (store, range_end) = (self.store.clone(), named.range_end());
         let reconcile = move || store.content_store().reconcile(group, &named, unused_since);

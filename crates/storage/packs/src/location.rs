@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bulkhead::Bulkhead;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
+use object_store::memory::InMemory;
 
 use crate::directory::Directory;
 use crate::error::{Error, Result};
@@ -21,6 +22,8 @@ pub enum Location {
     Directory(PathBuf),
     /// A bucket in S3 or a compatible service.
     S3(Box<S3Location>),
+    /// The memory of this process, for the simulation. No call to it blocks.
+    Memory(Arc<InMemory>),
 }
 
 impl Location {
@@ -54,6 +57,7 @@ impl Location {
                 }))
             }
             Self::S3(location) => location.open(),
+            Self::Memory(files) => Ok(Arc::clone(files) as _),
         }
     }
 }
@@ -63,6 +67,7 @@ impl fmt::Display for Location {
         match self {
             Self::Directory(directory) => write!(formatter, "{}", directory.display()),
             Self::S3(location) => write!(formatter, "s3://{}/{}", location.bucket, location.prefix),
+            Self::Memory(_) => formatter.write_str("memory"),
         }
     }
 }

@@ -42,13 +42,24 @@ pub struct LanePlace<P: Ord + Copy> {
 struct State<P> {
     limit: Limit,
     next_ticket: u64,
-    /// When each running request began.
-    running: BTreeMap<u64, Instant>,
+    running: BTreeMap<u64, Running>,
+    /// The places that the running requests take. The last of them may have taken more than were free.
+    used: usize,
     /// The running requests of each party that have bypassed the queue.
     bypassing: BTreeMap<P, usize>,
     /// Each party here is once in `turns`.
-    waiting: BTreeMap<P, BTreeMap<u64, oneshot::Sender<()>>>,
+    waiting: BTreeMap<P, BTreeMap<u64, Waiting>>,
     turns: VecDeque<P>,
+}
+
+struct Running {
+    began: Instant,
+    places: usize,
+}
+
+struct Waiting {
+    admit: oneshot::Sender<()>,
+    places: usize,
 }
 
 struct Limit {
@@ -73,6 +84,7 @@ impl<P> Default for Lane<P> {
             },
             next_ticket: 0,
             running: BTreeMap::new(),
+            used: 0,
             bypassing: BTreeMap::new(),
             waiting: BTreeMap::new(),
             turns: VecDeque::new(),
@@ -95,17 +107,39 @@ impl<P: Ord + Copy> Lane<P> {
         Instant::now() < self.0.lock().limit.busy_until
     }
 
+    /// Returns whether requests wait, or use at least this many places.
+    #[must_use]
+    pub fn is_filled_to(&self, places: usize) -> bool {
+        let state = self.0.lock();
+        state.used >= places || !state.turns.is_empty()
+    }
+
     /// Waits for a place, unless fewer than `bypass_max` running requests of the party have done without.
     ///
     /// # Errors
     /// At the deadline.
     pub async fn enter(&self, party: P, bypass_max: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
-        let (ticket, admitted) = self.0.lock().join(party, bypass_max);
+        if self.0.lock().bypass(party, bypass_max) {
+            return Ok(LanePlace {
+                lane: Arc::clone(&self.0),
+                party,
+                ticket: None,
+            });
+        }
+        self.take(party, 1, deadline).await
+    }
+
+    /// Waits until a place is free, and then takes several, for a request that costs as much as several others.
+    ///
+    /// # Errors
+    /// At the deadline.
+    pub async fn take(&self, party: P, places: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
+        let (ticket, admitted) = self.0.lock().join(party, places);
         // It exists during the wait, so that a cancelled request leaves the queue.
         let place = LanePlace {
             lane: Arc::clone(&self.0),
             party,
-            ticket,
+            ticket: Some(ticket),
         };
         if let Some(mut admitted) = admitted {
             while timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), &mut admitted)
@@ -123,42 +157,62 @@ impl<P: Ord + Copy> Lane<P> {
 }
 
 impl<P: Ord + Copy> State<P> {
-    /// Returns a new request's ticket, and the signal for which it has to wait.
-    fn join(&mut self, party: P, bypass_max: usize) -> (Option<u64>, Option<oneshot::Receiver<()>>) {
-        if self.bypassing.get(&party).copied().unwrap_or(0) < bypass_max {
+    fn bypass(&mut self, party: P, bypass_max: usize) -> bool {
+        let may_bypass = self.bypassing.get(&party).copied().unwrap_or(0) < bypass_max;
+        if may_bypass {
             *self.bypassing.entry(party).or_default() += 1;
-            return (None, None);
         }
+        may_bypass
+    }
+
+    fn start(&mut self, ticket: u64, places: usize) {
+        self.running.insert(
+            ticket,
+            Running {
+                began: Instant::now(),
+                places,
+            },
+        );
+        self.used += places;
+    }
+
+    /// Returns a new request's ticket, and the signal for which it has to wait.
+    fn join(&mut self, party: P, places: usize) -> (u64, Option<oneshot::Receiver<()>>) {
         self.dispatch();
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        if self.running.len() < self.limit.places {
-            self.running.insert(ticket, Instant::now());
-            return (Some(ticket), None);
+        if self.used < self.limit.places {
+            self.start(ticket, places);
+            return (ticket, None);
         }
         if !self.waiting.contains_key(&party) {
             self.turns.push_back(party);
         }
         let (admit, admitted) = oneshot::channel();
-        self.waiting.entry(party).or_default().insert(ticket, admit);
-        (Some(ticket), Some(admitted))
+        self.waiting
+            .entry(party)
+            .or_default()
+            .insert(ticket, Waiting { admit, places });
+        (ticket, Some(admitted))
     }
 
     /// Adapts the limit, and gives the free places to the next parties.
     fn dispatch(&mut self) {
         let now = Instant::now();
         if now >= self.limit.stepped + STEP {
-            self.running.retain(|_, began| now < *began + PLACE_TIME_MAX);
-            self.limit.step(now, self.running.len());
+            self.running
+                .retain(|_, running| now < running.began + PLACE_TIME_MAX);
+            self.used = self.running.values().map(|running| running.places).sum();
+            self.limit.step(now, self.used);
         }
-        while self.running.len() < self.limit.places
+        while self.used < self.limit.places
             && let Some(party) = self.turns.pop_front()
         {
             let mut requests = self.waiting.remove(&party).unwrap_or_default();
-            if let Some((ticket, admit)) = requests.pop_first()
+            if let Some((ticket, Waiting { admit, places })) = requests.pop_first()
                 && admit.send(()).is_ok()
             {
-                self.running.insert(ticket, now);
+                self.start(ticket, places);
             }
             if !requests.is_empty() {
                 self.waiting.insert(party, requests);
@@ -195,7 +249,8 @@ impl<P: Ord + Copy> Drop for LanePlace<P> {
     fn drop(&mut self) {
         let mut state = self.lane.lock();
         if let Some(ticket) = self.ticket {
-            state.running.remove(&ticket);
+            let released = state.running.remove(&ticket);
+            state.used -= released.map_or(0, |running| running.places);
             if let Some(requests) = state.waiting.get_mut(&self.party) {
                 requests.remove(&ticket);
             }

@@ -1,15 +1,19 @@
 //! A multi-machine run: clients work continuously while machines and proxies fail and recover.
 
+mod options;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use topology::FeatureLevel;
+use topology::{Command, FeatureLevel, LayoutStep};
 
 use crate::agreement::Agreement;
+use crate::backups::{Restores, SAVE_TIME};
 use crate::bucket::{BucketState, SimBucket};
 use crate::client::Client;
 use crate::fixture::Fixture;
@@ -30,9 +34,9 @@ use crate::pace::Pace;
 use crate::queues::Queues;
 use crate::random::Random;
 use crate::run::{AbortReason, Outcome, with_simulated_time};
-use crate::script::Script;
 use crate::sites::{SECOND_SITE, SITE_MACHINES, with_sites};
 use crate::world::{World, WorldOptions};
+pub use options::ClusterOptions;
 
 const CLIENTS_PER_ACCOUNT: u32 = 2;
 /// Number of accounts whose clients call the ports; the remaining one is for IMAP clients.
@@ -55,118 +59,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time for clients to finish; longer than the timeout of one call.
 const CLIENT_FINISH_TIMEOUT: Duration = Duration::from_secs(400);
-
-/// Options of a multi-machine run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ClusterOptions {
-    /// The seed that determines the run.
-    pub seed: u64,
-    /// Number of machines.
-    pub machines: usize,
-    /// Maximum number of them that bootstrap the cluster.
-    pub founders: usize,
-    /// Number of proxies.
-    pub proxies: usize,
-    /// Number of sequential fault episodes on machines.
-    pub fault_episodes: u32,
-    /// Whether a stalled disk precedes them.
-    pub has_stall: bool,
-    /// Number of operations per client.
-    pub operations: u32,
-    /// What is moved during the run.
-    pub moves: Moves,
-    /// Whether all mail is offloaded to a bucket, which is flaky during the faults.
-    pub has_bucket: bool,
-    /// Whether events go to a faulty webhook receiver, and MTAs deliver to a team address.
-    pub has_queues: bool,
-    /// Whether JMAP clients race with an IMAP client for a further account.
-    pub has_jmap: bool,
-    /// Whether half of the machines form a second site, whose link fails and to which the operator switches over.
-    pub has_sites: bool,
-    /// Whether the cluster balances itself, and splits groups at a tiny limit.
-    pub has_splits: bool,
-    /// Whether one long fault replaces the short ones, and further users must be served throughout.
-    pub checks_service: bool,
-    /// A scripted fault scenario that replaces the random one.
-    pub script: Option<Script>,
-    /// A defect to inject, which the checkers should find.
-    pub mutation: Option<Mutation>,
-}
-
-impl ClusterOptions {
-    /// Returns the options of a seed's standard run, as used in CI.
-    #[must_use]
-    pub fn of_seed(seed: u64) -> Self {
-        Self {
-            seed,
-            machines: [3, 3, 4, 5][usize::try_from(seed % 4).unwrap_or(0)],
-            founders: usize::MAX,
-            proxies: 2,
-            fault_episodes: 6,
-            has_stall: seed % 5 == 1 || seed % 5 == 4,
-            operations: 60,
-            moves: Moves::Nothing,
-            has_bucket: false,
-            has_queues: false,
-            has_jmap: false,
-            has_sites: false,
-            has_splits: false,
-            checks_service: false,
-            script: None,
-            mutation: None,
-        }
-    }
-
-    /// Returns the options of a run that moves replicas or slots between four or five machines.
-    #[must_use]
-    pub fn of_moves(moves: Moves, seed: u64) -> Self {
-        let (machines, founders) = match moves {
-            Moves::Everything => (5, [3, 1, 4][usize::try_from(seed % 3).unwrap_or(0)]),
-            _ => ([4, 5][usize::try_from(seed % 2).unwrap_or(0)], usize::MAX),
-        };
-        Self {
-            machines,
-            founders,
-            moves,
-            ..Self::of_seed(seed)
-        }
-    }
-
-    /// Returns the options of a run with two sites and an operator.
-    #[must_use]
-    pub fn of_sites(seed: u64) -> Self {
-        Self {
-            machines: 2 * SITE_MACHINES,
-            founders: 3,
-            has_sites: true,
-            ..Self::of_moves(Moves::Everything, seed)
-        }
-    }
-
-    /// Returns the options of a run with 6 to 12 machines, most of which share no group.
-    #[must_use]
-    pub fn of_service(seed: u64) -> Self {
-        Self {
-            machines: 6 + usize::try_from(seed % 7).unwrap_or(0),
-            moves: Moves::ReplicasAndSlots,
-            checks_service: true,
-            has_stall: false,
-            operations: 30,
-            ..Self::of_seed(seed)
-        }
-    }
-
-    /// Returns the options of a run that applies this script to three machines.
-    #[must_use]
-    pub fn of_script(script: Script, seed: u64) -> Self {
-        Self {
-            machines: 3,
-            script: Some(script),
-            has_stall: false,
-            ..Self::of_seed(seed)
-        }
-    }
-}
 
 /// Runs a cluster simulation in its own runtime, whose clock advances only when all tasks are idle.
 #[must_use]
@@ -199,6 +91,7 @@ pub(crate) struct ClusterRun {
     caching: Arc<Mutex<Option<CachingClient>>>,
     pub(crate) queues: Option<Queues>,
     jmap: Option<JmapUsers>,
+    restores: Option<Restores>,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
 }
@@ -251,6 +144,7 @@ impl ClusterRun {
             has_topology: options.moves != Moves::Nothing
                 || options.has_bucket
                 || options.has_queues
+                || options.has_backups
                 || options.has_splits,
             has_slot_blocks: options.has_sites
                 || options.has_splits
@@ -274,6 +168,7 @@ impl ClusterRun {
         Self {
             queues: options.has_queues.then(|| Queues::enable(&mut fixture, options)),
             jmap: options.has_jmap.then(JmapUsers::default),
+            restores: options.has_backups.then(|| Restores::enable(&mut fixture.world)),
             fixture,
             proxies: (1..=options.proxies)
                 .map(|number| format!("proxy-{number}"))
@@ -298,6 +193,10 @@ impl ClusterRun {
         }
         for name in &self.proxies {
             self.fixture.world.start_proxy(name);
+        }
+        if let Some(restores) = &mut self.restores {
+            let begun = Box::pin(restores.begin(&self.fixture.world)).await;
+            begun.map_err(|error| format!("the first backup failed: {error}"))?;
         }
         let mut clients = JoinSet::new();
         self.begin(&mut clients, options.operations).await?;
@@ -335,7 +234,18 @@ impl ClusterRun {
         self.lose_all_power().await?;
         self.verify_after_recovery(&mail).await?;
         self.fixture.history.lock().settle();
-        Ok(())
+        self.verify_backup().await
+    }
+
+    async fn verify_backup(&mut self) -> Result<(), AbortReason> {
+        let Some(restores) = self.restores.take() else {
+            return Ok(());
+        };
+        // The copies would cause splits, and a batch is not in the backup until its next run.
+        self.submit(Duration::ZERO, Command::Layout(LayoutStep::SetPaused(true)));
+        self.advance_to(Instant::now() + SAVE_TIME).await?;
+        let verified = Box::pin(restores.verify(&self.fixture)).await;
+        verified.map_err(|error| format!("failed to restore the backup: {error}"))
     }
 
     /// Generates the fault plan, and starts the clients that it needs.
@@ -536,6 +446,9 @@ impl ClusterRun {
             self.fixture.history.lock().violation(Check::Agreement, violation);
             self.agreement = None;
         }
+        if let Some(restores) = &mut self.restores {
+            restores.tend(world, !topology.moves.is_empty());
+        }
         Mutation::of_controller(world, &topology).await;
         self.tend_machines(&topology).await
     }
@@ -550,10 +463,15 @@ impl ClusterRun {
         self.wait_for_moves().await?;
         self.verify_queues().await?;
         if let Some(bucket) = &self.bucket {
-            let accounts = ACCOUNTS
-                + 1
-                + usize::from(self.jmap.is_some())
-                + self.queues.as_ref().map_or(0, Queues::accounts);
+            let accounts = if self.restores.is_some() {
+                // A restore that failed may have created its account.
+                self.fixture.world.router().accounts_and_teams().count().await
+            } else {
+                ACCOUNTS
+                    + 1
+                    + usize::from(self.jmap.is_some())
+                    + self.queues.as_ref().map_or(0, Queues::accounts)
+            };
             offload::check(&self.fixture.world, bucket, accounts, &self.fixture.history).await;
         }
         self.fixture.history.lock().set_under_fault(false);

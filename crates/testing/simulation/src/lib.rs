@@ -9,6 +9,7 @@
 //! `run.rs`, then `world.rs`.
 
 mod agreement;
+mod backups;
 mod bucket;
 mod channel;
 pub mod checker;
@@ -48,6 +49,7 @@ mod topology;
 mod world;
 
 pub use agreement::unfinished;
+pub use backups::backup_in_memory;
 pub use bucket::{BucketState, SimBucket};
 pub use client::{Client, Identity, Views};
 pub use cluster::{ClusterOptions, run_cluster};

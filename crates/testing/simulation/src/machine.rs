@@ -22,8 +22,8 @@ use sim_disk::SimDisk;
 use sim_kv::{FaultScript, FaultyEngine};
 use smarthost::Smarthost;
 use storage_node::{
-    DeliveryFilter, Node, NodeEvents, NodeOptions, NodeParts, OutgoingOptions, QuotaOptions, Retention,
-    SessionLimits, SpamFilter, UndeleteOptions, WebhookOptions,
+    BackupOptions, DeliveryFilter, Node, NodeEvents, NodeOptions, NodeParts, OutgoingOptions, QuotaOptions,
+    Retention, SessionLimits, SpamFilter, UndeleteOptions, WebhookOptions,
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -143,6 +143,8 @@ fn node_options(name: &str) -> NodeOptions {
         accounts_by_token: false,
         login_cache: Some(LoginCacheOptions::default()),
         blob_grace: Duration::from_secs(24 * 3600),
+        sweep_bytes: 0,
+        delivery_wait_max: Duration::from_secs(20),
         outgoing: OutgoingOptions {
             host_name: format!("{name}.example.org"),
             senders: 2,
@@ -223,6 +225,10 @@ pub struct Machine {
     pub(crate) surviving_tables: Option<Arc<MemoryEngine>>,
     /// Its table engine; if unset, tables are in memory and survive only a kill. No faults are injected into this engine.
     pub engine: Option<Arc<dyn Engine>>,
+    /// Replaces its simulated disk, for a benchmark. No faults are injected into this one.
+    pub real_disk: Option<Arc<dyn Disk>>,
+    /// Where it saves the groups that it leads.
+    pub backup: Option<BackupOptions>,
 }
 
 /// A running storage node.
@@ -259,7 +265,7 @@ impl Machine {
         let gone = CancellationToken::new();
         // The remains of a failed start must not contact other nodes.
         let failed = gone.clone().drop_guard();
-        let disk = Mutation::of_disk(self.mutation, plug.connect(Arc::new(self.disk.mount())));
+        let disk = self.mount(&plug);
         let (engine, rows, tables) = self.tables();
         let peers = Peers::new(Arc::new(SimPeerLinks::new(network, &self.name, gone.clone())));
         let placement = ReplicaPlacement::new(peers.clone());
@@ -298,9 +304,6 @@ impl Machine {
         placement.set(&replicas);
         replicas.resume_backfill(DiskPath::new("blobs")?, &opened);
         let node = self.node(layout, &replicas, &content, events);
-        if let Some(options) = self.webhook.clone() {
-            node.webhooks().enable(options);
-        }
         Box::pin(node.take_over(&replicas)).await?;
         let services = Services {
             raft: replicas.raft_service(),
@@ -338,6 +341,14 @@ impl Machine {
             version: "simulation".to_owned(),
             returning: None,
         }
+    }
+
+    fn mount(&self, plug: &Plug) -> Arc<dyn Disk> {
+        let disk = self
+            .real_disk
+            .clone()
+            .unwrap_or_else(|| Arc::new(self.disk.mount()));
+        Mutation::of_disk(self.mutation, plug.connect(disk))
     }
 
     /// Returns the engine of a new process, its in-memory tables and their fault script.
@@ -407,7 +418,14 @@ impl Machine {
             decoy: decoy.expect("invariant: the parameters are within bounds"),
             text_indexes: None,
         };
-        Node::new(Mutation::of_node(self.mutation, self.options.node.clone()), parts)
+        let node = Node::new(Mutation::of_node(self.mutation, self.options.node.clone()), parts);
+        if let Some(options) = self.webhook.clone() {
+            node.webhooks().enable(options);
+        }
+        if let Some(options) = self.backup.clone() {
+            node.enable_backups(options, replicas.clone());
+        }
+        node
     }
 }
 

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--jmap] [--splits] [--service] [--sites] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--jmap] [--splits] [--backups] [--service] [--sites] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -20,6 +20,7 @@ struct Arguments {
     has_queues: bool,
     has_jmap: bool,
     has_splits: bool,
+    has_backups: bool,
     checks_service: bool,
     has_sites: bool,
     script: Option<Script>,
@@ -38,6 +39,7 @@ fn arguments() -> Result<Arguments, String> {
         has_queues: false,
         has_jmap: false,
         has_splits: false,
+        has_backups: false,
         checks_service: false,
         has_sites: false,
         script: None,
@@ -76,6 +78,7 @@ fn arguments() -> Result<Arguments, String> {
             "--queues" => parsed.has_queues = true,
             "--jmap" => parsed.has_jmap = true,
             "--splits" => parsed.has_splits = true,
+            "--backups" => parsed.has_backups = true,
             "--service" => parsed.checks_service = true,
             "--sites" => parsed.has_sites = true,
             // This is the default.
@@ -123,8 +126,9 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
     let queues = if arguments.has_queues { " --queues" } else { "" };
     let jmap = if arguments.has_jmap { " --jmap" } else { "" };
     let splits = if arguments.has_splits { " --splits" } else { "" };
+    let backups = if arguments.has_backups { " --backups" } else { "" };
     println!(
-        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues}{jmap}{splits} --seeds 1 --from {seed} \
+        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues}{jmap}{splits}{backups} --seeds 1 --from {seed} \
          --trace: {first}"
     );
 }
@@ -141,6 +145,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
             has_queues: arguments.has_queues,
             has_jmap: arguments.has_jmap,
             has_splits: arguments.has_splits,
+            has_backups: arguments.has_backups,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.checks_service => ClusterOptions::of_service(seed),

@@ -148,6 +148,8 @@ impl World {
                 disks_used: 0,
                 slow_disk: SlowDisk::default(),
                 engine: None,
+                real_disk: None,
+                backup: None,
                 surviving_tables: None,
             };
             (name.clone(), machine)

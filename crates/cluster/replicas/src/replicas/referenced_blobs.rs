@@ -33,7 +33,7 @@ impl Replicas {
         for changed_after in [None, Some(stable.applied.index)] {
             for account in self.changed_accounts(&group, changed_after, &mut stable).await? {
                 slots.insert(account.slot());
-                referenced.add(self.stable_blobs(&group, account, &mut stable).await?);
+                referenced.add(self.stable_blobs(&group, account, &mut stable).await?, count_max);
                 if referenced.len() > count_max {
                     referenced = self.narrow(referenced, count_max - count_max / 4).await?;
                 }

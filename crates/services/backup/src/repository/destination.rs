@@ -93,12 +93,15 @@ impl Destination {
     pub(super) fn directory(&self) -> Option<&Path> {
         match &self.location {
             BackupLocation::Directory(directory) => Some(directory),
-            BackupLocation::S3(_) => None,
+            BackupLocation::S3(_) | BackupLocation::Memory(_) => None,
         }
     }
 
     /// Runs file system calls off the executor: on a network share they can hang.
     pub(super) async fn blocking<T: Send + 'static>(&self, work: fn(&Self) -> Result<T>) -> Result<T> {
+        if matches!(self.location, BackupLocation::Memory(_)) {
+            return work(self);
+        }
         let this = self.clone();
         self.location.bulkhead().run_blocking(move || work(&this)).await?
     }

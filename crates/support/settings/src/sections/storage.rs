@@ -42,7 +42,9 @@ section! {
         snapshot_log_bytes: ByteSize = "64MiB" in "64KiB" to "64GiB";
         /// Size of the logs of all groups on this node at which those with the most are compacted. A start reads all of
         /// it; a larger log lets a follower or the backup catch up after a longer interruption. Each group also keeps up
-        /// to 1,000 of its newest entries. "auto" is 128MiB, or twice `snapshot_log_bytes` if that is more.
+        /// to 1,000 of its newest entries. "auto" is a thousandth of the disk or a quarter of the memory budget, whichever is
+        /// less, between 128MiB and 1GiB; or twice `snapshot_log_bytes` if that is more. A larger log needs fewer snapshots, but
+        /// deleted messages of up to `inline_blob_bytes_max` stay in it longer.
         wal_bytes_max: Auto<ByteSize> = "auto" in "1MiB" to "1TiB";
         /// Disk space reserved for reads, deletions and Raft votes. New mail is rejected when free space falls below
         /// it.

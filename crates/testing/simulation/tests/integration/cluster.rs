@@ -290,7 +290,7 @@ fn six_and_twelve_nodes_serve_every_command_during_an_outage() {
     }
 }
 
-/// Checks seeds in which groups split at a tiny limit, beside an operator; a third each also with offloading and with a second site.
+/// Checks seeds in which groups split at a tiny limit, beside an operator, backups and restores; a third each also with offloading and with a second site.
 pub(crate) fn check_splits(seeds: std::ops::Range<u64>) {
     let mut splits = 0;
     for seed in seeds.clone() {
@@ -308,9 +308,13 @@ pub(crate) fn check_splits(seeds: std::ops::Range<u64>) {
         };
         let outcome = run_cluster(&ClusterOptions {
             has_splits: true,
+            has_backups: true,
             ..options
         });
-        assert_sound(&outcome, &format!("{flags} --splits --seeds 1 --from {seed}"));
+        assert_sound(
+            &outcome,
+            &format!("{flags} --splits --backups --seeds 1 --from {seed}"),
+        );
         splits += outcome
             .trace
             .iter()
