@@ -9,7 +9,8 @@
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
-//! [`backlog`] measures them beside busy deliveries.
+//! [`backlog`] measures them beside busy deliveries, and [`wave`] follows idle sessions through an outage.
+//! [`writes`] measures the bytes that a delivery writes.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
 //! [`filling`] measures how full unequal disks get, and [`splits`] follows a cluster that only gains machines.
 //! [`jmap`] measures JMAP on a large account.
@@ -38,7 +39,9 @@ pub mod splits;
 pub mod stalls;
 pub mod support;
 pub mod telemetry;
+pub mod wave;
 pub mod webhooks;
+pub mod writes;
 
 use std::fmt;
 use std::time::Duration;

@@ -1,6 +1,8 @@
 //! A process's resource usage, read from `/proc`.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::Duration;
 
 /// Clock ticks per second in `/proc/PID/stat`; Linux reports 100 to user space on every platform.
@@ -40,9 +42,31 @@ pub fn peak_memory_bytes(pid: u32) -> u64 {
     size(pid, "status", "VmHWM:")
 }
 
+/// Returns the bytes that a process has caused to be written to a disk, in whole pages.
+///
+/// # Panics
+/// If there is no such process.
+#[must_use]
+pub fn written_bytes(pid: u32) -> u64 {
+    number(pid, "io", "write_bytes:")
+}
+
+/// Returns the disk space that the files below a directory take. Files that vanish meanwhile do not count.
+#[must_use]
+pub fn disk_bytes(directory: &Path) -> u64 {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries
+        .map(|entry| entry.metadata().map_or(0, |file| file.blocks() * 512) + disk_bytes(&entry.path()))
+        .sum()
+}
+
 fn size(pid: u32, file: &str, field: &str) -> u64 {
+    number(pid, file, field) * 1024
+}
+
+fn number(pid: u32, file: &str, field: &str) -> u64 {
     let text = fs::read_to_string(format!("/proc/{pid}/{file}")).expect("a running process");
     let line = text.lines().find_map(|line| line.strip_prefix(field));
-    let kibibytes = line.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
-    kibibytes.expect("a size") * 1024
+    let number = line.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
+    number.expect("a number")
 }

@@ -75,9 +75,12 @@ const USAGE: &str = "usage: cargo xtask <task>
   figures stalls|backlog|overload [options..]
                     measure mail checks beside stalled downloads or deliveries, or at three times the capacity (as root):
                     --seconds N, --baseline BINARY; --help lists all options
+  figures wave|writes|ageing [options..]
+                    measure idle sessions in an outage, the writes of a delivery, or a node over ten years;
+                    --help lists the options
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,
-                    tokens, reads; or, alone, the memory of the blob store: blob-memory
+                    tokens, reads, domain; or, alone, the memory of the blob store: blob-memory
   bench compare [--dist] [options..]
                     benchmark Facteur against Debian's Dovecot and print one table: --quick, --runs N, --cluster,
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;
@@ -130,6 +133,9 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["run", arguments @ ..] => test_build::run_server(&root, arguments),
         ["alerts", options @ ..] => suites::alerts(&root, options),
         ["bench", "compare", options @ ..] => release_build::tool(&root, "compare", options),
+        ["figures", options @ ..] if options.first() == Some(&"ageing") => {
+            release_build::tool(&root, "growth", options)
+        }
         ["figures", "growth", events @ ..] => release_build::tool(&root, "growth", events),
         [tool @ ("chaos" | "outage" | "figures"), options @ ..] => release_build::tool(&root, tool, options),
         ["upgrade", "--from", revision] => upgrade::from(&root, revision),

@@ -2,9 +2,12 @@
 //!
 //! `cargo xtask figures growth` builds and runs it. Each event is measured at 1, 10 and 100 times a base size:
 //! [`start`] against the real binary, the others against its components, since those events cannot be observed from
-//! outside. [`blob_memory`] measures memory instead, and runs only if it is the sole argument.
+//! outside. [`blob_memory`] measures memory instead, and runs only if it is the sole argument. [`ageing`] follows a node
+//! through the years.
 
+mod ageing;
 mod blob_memory;
+mod domain_scan;
 mod reads;
 mod segments;
 mod start;
@@ -27,7 +30,8 @@ const BLOB_MEMORY: &str = "blob-memory";
 type Measure = fn() -> Vec<Row>;
 
 /// The benchmarks, by command-line name.
-const EVENTS: [(&str, Measure); 4] = [
+const EVENTS: [(&str, Measure); 5] = [
+    ("domain", domain_scan::measure),
     ("start", start::measure),
     ("segments", segments::measure),
     ("tokens", tokens::measure),
@@ -58,6 +62,7 @@ impl Row {
 fn main() -> ExitCode {
     let names: Vec<String> = std::env::args().skip(1).collect();
     match names.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["ageing", ..] => ageing::measure(&clap::Parser::parse_from(&names)),
         [BLOB_MEMORY] => blob_memory::measure(),
         [blob_memory::PHASE_ARGUMENT, phase, directory, bodies] => {
             blob_memory::run_phase(phase, directory.as_ref(), bodies.parse().expect("a number"));

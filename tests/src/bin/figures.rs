@@ -11,7 +11,7 @@ use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
     BenchmarkResult, appends, backlog, capacity, fairness, filling, idle, import_and_backup, jmap, large,
     leader_change, offload, overload, portal, recovery, repair, scaling, sites, splits, stalls, support,
-    telemetry, webhooks,
+    telemetry, wave, webhooks, writes,
 };
 
 /// Number of leader changes to measure.
@@ -37,6 +37,8 @@ fn main() -> ExitCode {
         Some("stalls") => stalls::measure(&Parser::parse_from(names), &say),
         Some("support") => support::measure(&Parser::parse_from(names), &report),
         Some("webhooks") => webhooks::measure(&Parser::parse_from(names), &report),
+        Some("wave") => wave::measure(&Parser::parse_from(names), &say),
+        Some("writes") => writes::measure(&Parser::parse_from(names), &say),
         _ => measure_named(&names),
     };
     match outcome {
@@ -68,7 +70,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|filling|jmap|large|offload|overload|portal|repair|scaling|sites|splits|stalls|support|webhooks [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|filling|jmap|large|offload|overload|portal|repair|scaling|sites|splits|stalls|support|wave|webhooks|writes [options]",
             all.join("|")
         ));
     }

@@ -1,5 +1,7 @@
-//! Mail checks at a quarter of the capacity, beside an MTA that works off a backlog. A CPU quota makes the only leader the bottleneck.
+//! Mail checks at a quarter of the capacity, beside MTAs that work off a backlog. CPU quotas make the storage nodes the bottleneck.
 
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -10,7 +12,7 @@ use super::overload::capacity;
 use super::percentile;
 use crate::cluster::timed;
 use crate::comparison::variant::account;
-use crate::{Access, lmtp, mail};
+use crate::{Access, lmtp, mail, wait};
 
 const CONNECTIONS: usize = 200;
 /// Accounts that only receive mail, so that the checks stay the same.
@@ -29,9 +31,15 @@ pub struct Options {
     /// Duration of the backlog alone, and of the backlog with checks, in seconds.
     #[arg(long, default_value_t = 30)]
     pub seconds: u64,
-    /// CPU quota of the leader, in thousandths of a core.
-    #[arg(long, default_value_t = 150)]
+    /// CPU quota of each storage node, in thousandths of a core.
+    #[arg(long, default_value_t = 100)]
     pub millicores: u32,
+    /// The numbers of LMTP processes to measure.
+    #[arg(long, value_delimiter = ',', default_value = "1,3,8")]
+    pub processes: Vec<NonZeroUsize>,
+    /// Size of a message, in kB.
+    #[arg(long, default_value_t = 150)]
+    pub kilobytes: usize,
 }
 
 /// Measures a new cluster for each server.
@@ -45,34 +53,49 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
 
 fn measure_one(options: &Options, program: &Path, report: Report<'_>) -> Result<(), String> {
     report.text(&format!("\n{}", program.display()));
-    // Declared before the cluster, so that it outlives its process.
-    let cgroup = Cgroup::with_cpu(0, options.millicores)?;
-    let mut cluster = checks::start(program, RECIPIENTS, |options| {
-        options.set("storage", "groups", "1")
+    // Declared before the cluster, so that they outlive its processes.
+    let cgroups: Vec<_> = (0..3)
+        .map(|number| Cgroup::with_cpu(number, options.millicores))
+        .collect::<Result<_, _>>()?;
+    let most = options.processes.iter().max().map_or(1, |most| most.get());
+    let cluster = checks::start_proxies(program, RECIPIENTS, 1 + most, Duration::ZERO, |options| {
+        options.set("storage", "groups", "6")
     });
-    let leader = cluster.leader();
     let access = cluster.access();
-    let check = |number| checks::check(access, number, Instant::now() + TIMEOUT);
-    (0..checks::ACCOUNTS).try_for_each(check)?;
+    (0..checks::ACCOUNTS).try_for_each(|number| checks::check(access, number, Instant::now() + TIMEOUT))?;
     checks::await_idle(&cluster);
-    std::fs::write(cgroup.processes(), cluster.nodes[leader].pid().to_string())
-        .map_err(|error| format!("failed to move a server into its cgroup: {error}"))?;
-
+    for (cgroup, node) in cgroups.iter().zip(&cluster.nodes) {
+        std::fs::write(cgroup.processes(), node.pid().to_string())
+            .map_err(|error| format!("failed to move a server into its cgroup: {error}"))?;
+    }
     let phase = Duration::from_secs(options.seconds);
     let rate = capacity(access, 0, Instant::now() + phase / 3)? / 4.0;
-    let alone = deliveries(access, phase);
+    // A node remembers its users for five seconds.
+    wait::pass(Duration::from_secs(6));
+    let receivers = Vec::from_iter(cluster.proxies[1..].iter().map(|proxy| proxy.access().lmtp));
+    let alone = deliveries(&receivers, options);
     report.figure("deliveries alone", format!("{alone:.1}/s"), "");
-    let (beside, visits) = std::thread::scope(|scope| {
-        let beside = scope.spawn(|| deliveries(access, phase));
-        let arrivals = checks::arrivals(rate, Instant::now(), Instant::now() + phase);
-        let visits = checks::open_loop(&arrivals, |number, _| timed(|| check(number)));
-        (beside.join().expect("the deliveries"), visits)
+    for processes in &options.processes {
+        let beside = std::thread::scope(|scope| {
+            let beside = scope.spawn(|| deliveries(&receivers[..processes.get()], options));
+            report.text(&format!("{processes} LMTP processes"));
+            measure_checks(access, rate, phase, report);
+            beside.join().expect("the deliveries")
+        });
+        report.figure(
+            "deliveries beside the checks",
+            format!("{:.0} %", beside / alone * 100.0),
+            "at least 50 %",
+        );
+    }
+    Ok(())
+}
+
+fn measure_checks(access: &Access, rate: f64, phase: Duration, report: Report<'_>) {
+    let arrivals = checks::arrivals(rate, Instant::now(), Instant::now() + phase);
+    let visits = checks::open_loop(&arrivals, |number, _| {
+        timed(|| checks::check(access, number, Instant::now() + TIMEOUT))
     });
-    report.figure(
-        "deliveries beside the checks",
-        format!("{:.0} %", beside / alone * 100.0),
-        "at least 50 %",
-    );
     report.failures(
         &format!("failed checks, at {rate:.1}/s"),
         visits.iter().map(|(outcome, _)| outcome),
@@ -92,22 +115,27 @@ fn measure_one(options: &Options, program: &Path, report: Report<'_>) -> Result<
             "",
         );
     }
-    Ok(())
 }
 
 /// Returns the deliveries per second that connections without pauses complete.
-fn deliveries(access: &Access, time: Duration) -> f64 {
+fn deliveries(receivers: &[SocketAddr], options: &Options) -> f64 {
+    let time = Duration::from_secs(options.seconds);
+    let message = mail::incompressible_message("Backlog", options.kilobytes * 1000);
     let start = Instant::now();
     let counts = checks::open_loop(&[start; CONNECTIONS], |number, _| {
         let recipient = account(checks::ACCOUNTS + number % RECIPIENTS);
         let mut delivered = 0_u32;
         while start.elapsed() < time
-            && let Ok(mut session) = lmtp::Session::connect(access.lmtp)
+            && let Ok(mut session) = lmtp::Session::connect(receivers[number % receivers.len()])
         {
             while session
                 .deliver(
                     &recipient,
-                    &mail::large_message(&format!("{number}-{delivered}"), 8 << 10),
+                    &[
+                        format!("Message-ID: <{number}.{delivered}@example.net>\r\n").as_bytes(),
+                        &message,
+                    ]
+                    .concat(),
                 )
                 .is_ok()
                 && start.elapsed() < time

@@ -48,13 +48,29 @@ pub fn start_apart(
     distance: Duration,
     adjust: impl Fn(ServerOptions) -> ServerOptions,
 ) -> Cluster {
+    start_proxies(program, empty_accounts, 1, distance, adjust)
+}
+
+/// Lets this process open as many files as it may.
+pub fn raise_file_limit() {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).expect("a soft limit up to the hard one");
+}
+
+/// As [`start_apart`], with this many proxies, of which the first is apart.
+pub fn start_proxies(
+    program: &Path,
+    empty_accounts: usize,
+    proxies: usize,
+    distance: Duration,
+    adjust: impl Fn(ServerOptions) -> ServerOptions,
+) -> Cluster {
+    raise_file_limit();
     log::timed("starting and filling a cluster", || {
         let plan = Plan {
             nodes: 3,
-            proxies: 1,
+            proxies,
             namespaced: !distance.is_zero(),
             ..Plan::default()
         };
