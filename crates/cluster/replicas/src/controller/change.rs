@@ -112,13 +112,8 @@ impl Controller {
         (id, group): (GroupId, &Group),
         leader: &GroupLeader,
     ) -> Result<(), StoreError> {
-        // Voters check the bodies of moved slots only once they own them, and the departing replica may be one of the
-        // quorum that has fetched them.
-        let has_no_new_slots = |topology: &Topology| {
-            let mut arriving = topology.moves.values().filter(|moved| moved.to == id);
-            topology.slots == earlier.slots
-                && !arriving.any(|moved| matches!(moved.outcome, MoveOutcome::Done(_)))
-        };
+        let has_no_new_slots =
+            |topology: &Topology| topology.slots == earlier.slots && !awaits_slot_move(topology, id);
         unchanged(has_no_new_slots(earlier))?;
         let (voters, upto) = (
             voters_of(&leader.view),
@@ -133,6 +128,17 @@ impl Controller {
             |now: &Topology| unchanged(now.groups.get(&id) == Some(group) && has_no_new_slots(now));
         self.submit_if(&Command::FinishChange(id), &is_current).await
     }
+}
+
+/// Returns whether a group's change must not end before a committed move of slots to it is closed. Voters check the bodies of moved slots
+/// only once they own them, and the departing replica may be one of the quorum that has fetched them.
+///
+/// A swap must not wait, because closing the move needs the standbys that only the swap's end gives the group. Nor need it: its new voters
+/// fetched those bodies as standbys, before the move was committed.
+fn awaits_slot_move(topology: &Topology, id: GroupId) -> bool {
+    let mut arriving = topology.moves.values().filter(|moved| moved.to == id);
+    !topology.groups.get(&id).is_some_and(Group::is_swapping)
+        && arriving.any(|moved| matches!(moved.outcome, MoveOutcome::Done(_)))
 }
 
 /// Returns the step that brings the membership in a leader's view closer to the group's voters in the topology.
