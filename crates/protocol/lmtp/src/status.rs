@@ -9,7 +9,7 @@ use crate::options::OverQuota;
 /// Why a message was not fully received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Failure {
-    /// It exceeds the size limit or the announced size.
+    /// It exceeds the size limit.
     TooLarge,
     /// A mail loop was detected.
     Loop,

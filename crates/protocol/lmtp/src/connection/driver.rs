@@ -318,7 +318,8 @@ impl Driver {
         let name = self.name();
         let shared = &self.shared;
         let span = command_span!("lmtp.transaction", transaction = %name, bytes = Empty);
-        let bytes_max = bytes_max(shared.rules.message_bytes_max, exact, transaction);
+        // The announced size is an estimate (RFC 1870 §5), and fetchmail deletes a message that is refused as too large.
+        let bytes_max = exact.unwrap_or(u64::MAX).min(shared.rules.message_bytes_max);
         let storage_max = shared.options.timeouts.storage_max;
         let destination = Destination {
             delivery: Arc::clone(&shared.delivery),
@@ -326,7 +327,7 @@ impl Driver {
             size_max: bytes_max.saturating_add(TRACE_BYTES_MAX),
             storage_max,
         };
-        let upload = if exact.is_some() || transaction.mail.size_bytes.is_some() {
+        let upload = if exact.is_some() {
             let begun = destination.begin(destination.size_max);
             begun.instrument(span.clone()).await
         } else {
@@ -460,15 +461,6 @@ impl Driver {
         }
         Ok(())
     }
-}
-
-/// Returns the size limit of a message. The announced size may be slightly off (RFC 1870 §5), but it determines how
-/// much space is reserved for the message.
-fn bytes_max(message_bytes_max: u64, exact: Option<u64>, transaction: &Transaction) -> u64 {
-    let announced = transaction.mail.size_bytes;
-    let slack = |size: u64| size.saturating_add(size / 8).saturating_add(4096);
-    let expected = exact.or_else(|| announced.map(slack));
-    expected.map_or(message_bytes_max, |expected| expected.min(message_bytes_max))
 }
 
 fn stopping() -> Disconnect {

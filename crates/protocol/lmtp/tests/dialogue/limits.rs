@@ -32,19 +32,34 @@ async fn long_message_is_uploaded_in_bounded_chunks() {
     assert!(fake.log.piece_bytes_max.load(Ordering::SeqCst) <= 64 * 1024);
 }
 
-/// RFC 1870 §5: the reserved space follows the announced size.
+/// RFC 1870 §5: the announced size is only an estimate.
 #[tokio::test(start_paused = true)]
-async fn an_announced_size_bounds_the_message() {
+async fn message_above_its_announced_size_is_delivered() {
     let fake = Fake::default();
     let mut client = Client::connect(&role(options(), &fake));
-    begin(&mut client, "MAIL FROM:<a@example.org> SIZE=1000", "b").await;
-    client.expect(&[("DATA", "354")]).await;
-    assert!(fake.log.size_announced.load(Ordering::SeqCst) < 16 * 1024);
-    client.send("x".repeat(20_000).as_bytes()).await;
-    client.expect(&[("\r\n.", "552 5.3.4"), ("NOOP", "250")]).await;
-    assert_eq!(fake.log.open.load(Ordering::SeqCst), 0);
-    begin(&mut client, "MAIL FROM:<a@example.org> SIZE=1000", "b").await;
-    client.expect(&[("DATA", "354"), ("x\r\n.", "250 2.0.0")]).await;
+    for (announced, body) in [
+        (100_100, "x".repeat(136_953)),
+        (100_000, "x\n".repeat(50_000)),
+        (0, "x".repeat(400_000)),
+    ] {
+        begin(
+            &mut client,
+            &format!("MAIL FROM:<a@example.org> SIZE={announced}"),
+            "b",
+        )
+        .await;
+        client.expect(&[("DATA", "354")]).await;
+        client.send(body.as_bytes()).await;
+        client.expect(&[("\r\n.", "250 2.0.0")]).await;
+        let stored = fake
+            .log
+            .delivered
+            .lock()
+            .expect("not poisoned")
+            .pop()
+            .expect("a message");
+        assert!(stored.content.len() > body.len());
+    }
 }
 
 /// RFC 1870 §6: a client need not announce the size. A small message is still uploaded with its exact size.
