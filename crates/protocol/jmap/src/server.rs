@@ -163,6 +163,8 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
     });
     let routes = Router::new()
         .route("/.well-known/jmap", get(session::serve))
+        // Cypht adds a slash.
+        .route("/.well-known/jmap/", get(session::serve))
         .route(session::PATH, get(session::serve))
         .route(request::PATH, post(request::serve))
         .route("/jmap/upload/{account}", post(transfers::upload))

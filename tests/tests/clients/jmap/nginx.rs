@@ -102,7 +102,7 @@ fn a_forwarded_address_with_a_port_is_the_clients() {
     let user = &site.server.access().user;
     let head = Jmap::connect(site.http, user)
         .expect("a session")
-        .head("GET /.well-known/jmap", 0);
+        .head("GET /.well-known/jmap/", 0);
     site.server.admin_ok(&[
         "account",
         "allow",
