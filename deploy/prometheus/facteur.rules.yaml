@@ -729,8 +729,8 @@ groups:
         annotations:
           summary: "Accounts or changes have yet to return from the backup"
           description: >-
-            For an hour, {{ $labels.job }} has deferred mail for unknown addresses and domains, because a catch-up or a
-            restore of all accounts is unfinished. `facteur doctor` names the command to run.
+            For an hour, {{ $labels.job }} has had an unfinished catch-up or restore, which defers mail, or
+            conflicts that nobody has seen. `facteur doctor` names the command to run.
           runbook_url: docs/runbooks/CatchUpPending.md
 
       # After a failure of the bucket, the next attempt is an hour later.

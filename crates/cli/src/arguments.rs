@@ -341,6 +341,9 @@ pub struct RecoverArguments {
     /// Recover even if the cluster still runs or was recovered elsewhere, which stops its nodes permanently
     #[arg(long)]
     pub force: bool,
+    /// Roll back on purpose: discard the later changes in the backup instead of merging them
+    #[arg(long, conflicts_with = "claim_backup")]
+    pub no_catch_up: bool,
     /// Keep the cluster as it is, and let this node start although a copy of the cluster has written to its backup
     #[arg(long, conflicts_with_all = ["force", "confirm"])]
     pub claim_backup: bool,

@@ -35,6 +35,9 @@ mod topology_service;
 pub mod user_sources;
 pub mod webhook;
 
+pub use diagnosis::remedy;
+pub use fencing::failure as fence_failure;
+
 use consensus::Formats;
 use data_dir::DataDir;
 use host::exit::{Exit, Failure};

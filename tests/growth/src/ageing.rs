@@ -171,7 +171,7 @@ fn tables(engine: &str, directory: PathBuf) -> Arc<dyn Engine> {
         flush_interval: Some(Duration::from_millis(500)),
         boot_id: BootId::new("ageing"),
     };
-    buffered(SledEngine::open(&options).expect("the tables"))
+    buffered(SledEngine::open(options).expect("the tables"))
 }
 
 fn buffered(engine: impl Engine + 'static) -> Arc<dyn Engine> {

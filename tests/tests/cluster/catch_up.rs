@@ -1,7 +1,9 @@
 //! A server that was reverted to a snapshot gets back what its backup knows.
 
+mod job;
 mod mailboxes;
 mod model;
+pub(super) mod page;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,6 +19,7 @@ use super::takeover::{ROLLED_BACK, assert_refused, back_up, id_of, saving_to};
 
 pub(super) const ALICE: &str = "alice@example.org";
 const NEW: &str = "new@example.org";
+const ALIAS: &str = "sales@example.org";
 
 /// Returns the reply code of a delivery.
 pub(super) fn deliver(server: &Server, to: &str, subject: &str) -> u16 {
@@ -84,6 +87,38 @@ fn revert(server: &mut Server, snapshot: &Scratch) -> String {
     output
 }
 
+/// Like [`revert`], and lets users act before the server reaches its backup and catches up.
+fn revert_and<T>(
+    server: &mut Server,
+    snapshot: &Scratch,
+    backups: &Scratch,
+    act: impl FnOnce(&mut Server) -> T,
+) -> T {
+    server.stop();
+    restore(server, snapshot);
+    run(server, "recover --yes --force");
+    without_backup(backups, || {
+        server.restart();
+        act(server)
+    })
+}
+
+/// Acts as if the backup's share were not mounted.
+fn without_backup<T>(scratch: &Scratch, act: impl FnOnce() -> T) -> T {
+    std::fs::rename(scratch.join("backups"), scratch.join("aside")).expect("moved");
+    let result = act();
+    std::fs::rename(scratch.join("aside"), scratch.join("backups")).expect("moved");
+    result
+}
+
+fn await_catch_up(server: &Server) {
+    wait::until("the catch-up", || {
+        server
+            .has_logged(&["caught up with the backup of the abandoned history"])
+            .then_some(())
+    });
+}
+
 fn look_up(listeners: MtaListeners, request: &str) -> String {
     let mut stream = TcpStream::connect(listeners.lookup).expect("connected");
     stream
@@ -92,6 +127,27 @@ fn look_up(listeners: MtaListeners, request: &str) -> String {
     let mut response = [0; 256];
     let length = stream.read(&mut response).expect("a response");
     String::from_utf8_lossy(&response[..length]).into_owned()
+}
+
+fn assert_defers_only_what_may_return(server: &Server, listeners: MtaListeners) {
+    assert_eq!(
+        [NEW, "new@example.net", "alice-b@example.org"].map(|to| deliver(server, to, "deferred") / 100),
+        [4; 3]
+    );
+    assert_eq!(deliver(server, "alice+tag@example.org", "3 meanwhile"), 250);
+    for request in ["domains example.net", "recipients new@example.net"] {
+        assert!(look_up(listeners, request).contains(":TEMP"), "{request}");
+    }
+    await_problem(server, "facteur backup catch-up");
+    assert_eq!(metric(server, "facteur_backup_catch_up_pending"), Some(1.0));
+    assert!(
+        server
+            .administer(&["group", "add"], "")
+            .errors
+            .contains("catch up")
+    );
+    // Postfix asks this for every message that a user sends.
+    assert!(look_up(listeners, "domains example.com").contains(":NOTFOUND"));
 }
 
 #[test]
@@ -114,42 +170,27 @@ fn the_printed_remedy_defers_mail_and_brings_back_accounts_and_access() {
     server.stop();
     restore(&mut server, &snapshot);
     assert_refused(std::slice::from_mut(&mut server), ROLLED_BACK);
-    assert!(
-        server.output().contains("`facteur backup catch-up`"),
-        "{}",
-        server.output()
-    );
+    let doctor = server.administer(&["doctor"], "");
+    assert_eq!(doctor.status.code(), Some(69), "{doctor}");
+    for advice in [server.output(), doctor.errors] {
+        assert!(advice.contains("run `facteur recover` on"), "{advice}");
+    }
     assert_refused(
         std::slice::from_mut(&mut server),
         "copied newer data over this directory",
     );
 
     assert!(run(&server, "recover --yes").contains("The backup has later changes"));
-    server.restart();
-    assert_eq!(
-        [NEW, "new@example.net", "alice-b@example.org"].map(|to| deliver(&server, to, "deferred") / 100),
-        [4; 3]
-    );
-    assert_eq!(deliver(&server, "alice+tag@example.org", "3 meanwhile"), 250);
-    for request in ["domains example.net", "recipients new@example.net"] {
-        assert!(look_up(listeners, request).contains(":TEMP"), "{request}");
-    }
-    await_problem(&server, "facteur backup catch-up");
-    assert_eq!(metric(&server, "facteur_backup_catch_up_pending"), Some(1.0));
+    without_backup(&scratch, || {
+        server.restart();
+        assert_defers_only_what_may_return(&server, listeners);
+    });
+    await_catch_up(&server);
+    let report = run(&server, "backup catch-up");
     assert!(
-        server
-            .administer(&["group", "add"], "")
-            .errors
-            .contains("catch up")
+        report.contains("new@example.org: new account") && report.contains("stored 2 "),
+        "{report}"
     );
-    let plan = run(&server, "backup catch-up --dry-run");
-    assert!(
-        plan.contains("new@example.org: new account") && plan.contains("stored 2 "),
-        "{plan}"
-    );
-    assert_eq!(account(&server, "thief@example.org")["state"], "active");
-
-    run(&server, "backup catch-up");
     assert_eq!(account(&server, NEW)["id"], id);
     assert_eq!(account(&server, "thief@example.org")["state"], "suspended");
     assert_eq!(
@@ -216,7 +257,6 @@ fn settings_return_as_the_abandoned_history_left_them() {
     };
     let expected = (run_all(&server, queries), accounts(&server));
     revert(&mut server, &snapshot);
-    run(&server, "backup catch-up --dry-run");
     catch_up(&server, 0);
     assert_eq!((run_all(&server, queries), accounts(&server)), expected);
     assert!(has_password(&server, ALICE, "another password"));
@@ -238,12 +278,13 @@ fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     );
     let passwd = format!("account passwd {both} --password-stdin");
     with_input(&server, &passwd, "abandoned password");
-    revert(&mut server, &snapshot);
-    with_input(&server, &passwd, "present password");
-    add(&server, NEW);
-    run(&server, &format!("account remove {purged} --keep 0s --yes"));
-    run(&server, &format!("account remove {removed} --yes"));
-    run(&server, &format!("quota set {ALICE} --messages 1"));
+    revert_and(&mut server, &snapshot, &scratch, |server| {
+        with_input(server, &passwd, "present password");
+        add(server, NEW);
+        run(server, &format!("account remove {purged} --keep 0s --yes"));
+        run(server, &format!("account remove {removed} --yes"));
+        run(server, &format!("quota set {ALICE} --messages 1"));
+    });
 
     let output = catch_up(&server, 70);
     for line in [
@@ -262,7 +303,10 @@ fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     }
     server.kill();
     server.restart();
-    assert_eq!(deliver(&server, purged, "deferred") / 100, 4);
+    assert_eq!(
+        [purged, removed].map(|to| deliver(&server, to, "deferred") / 100),
+        [5, 4]
+    );
     run(&server, &format!("account rename {NEW} other@example.org"));
     run(&server, &format!("account restore {removed}"));
     catch_up(&server, 65);
@@ -290,8 +334,9 @@ fn mail_that_was_accepted_while_the_backup_was_absent_is_kept() {
     rename("aside", "backups");
     await_problem(
         &server,
-        "If it was reverted to a snapshot, stop it and run `facteur recover`",
+        "If this cluster was reverted to a snapshot, stop all storage nodes, run `facteur recover`",
     );
+    assert_eq!(deliver(&server, NEW, "deferred") / 100, 4);
     server.stop();
     rename("backups", "aside");
     assert!(run(&server, "recover --yes --force").contains("may have later changes"));
@@ -417,8 +462,7 @@ fn a_recovery_that_saw_an_empty_destination_compares_again() {
     run(&server, "recover --yes --force");
     server.reconfigure(|options| saving_to(options, &scratch));
     server.restart();
-    await_problem(&server, "the backup has changes that this cluster lacks");
-    catch_up(&server, 0);
+    await_catch_up(&server);
     assert_eq!(subjects(&server, NEW, "INBOX"), ["lost"]);
 }
 
@@ -445,6 +489,7 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
     let mut server = start(&scratch);
     let snapshot = take_snapshot(&mut server);
     add(&server, NEW);
+    run(&server, &format!("alias add {NEW} {ALIAS}"));
     back_up(&server);
     back_up(&server);
     let runs = || {
@@ -456,12 +501,18 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
     };
     server.stop();
     let before = runs();
-    revert(&mut server, &snapshot);
+    // The taken address keeps the catch-up open.
+    revert_and(&mut server, &snapshot, &scratch, |server| add(server, NEW));
+    catch_up(&server, 70);
+    assert_eq!(
+        [ALIAS, "nobody@example.org"].map(|to| deliver(&server, to, "early") / 100),
+        [4, 5]
+    );
     back_up(&server);
     back_up(&server);
     assert!(before.iter().all(|run| runs().contains(run)));
     run(&server, "backup catch-up --give-up --yes");
-    assert_eq!(deliver(&server, NEW, "refused"), 550);
+    assert_eq!(deliver(&server, ALIAS, "refused"), 550);
     back_up(&server);
     wait::until("the pruning", || {
         before.iter().any(|run| !runs().contains(run)).then_some(())
@@ -508,15 +559,16 @@ fn a_thief_does_not_return_to_an_account_that_was_secured_meanwhile() {
     }
     assert_eq!(deliver(&server, ALICE, "diverted"), 250);
     back_up(&server);
-    revert(&mut server, &snapshot);
-    with_input(
-        &server,
-        &format!("account secure {ALICE} --password-stdin"),
-        &server.access().password,
-    );
-    let inventory = || run(&server, &format!("account inventory {ALICE} -o json"));
-    let expected = inventory();
+    let inventory = |server: &Server| run(server, &format!("account inventory {ALICE} -o json"));
+    let expected = revert_and(&mut server, &snapshot, &scratch, |server| {
+        with_input(
+            server,
+            &format!("account secure {ALICE} --password-stdin"),
+            &server.access().password,
+        );
+        inventory(server)
+    });
     assert!(catch_up(&server, 65).contains("the account was secured later"));
-    assert_eq!(inventory(), expected);
+    assert_eq!(inventory(&server), expected);
     assert_eq!(subjects(&server, ALICE, "INBOX"), ["diverted"]);
 }

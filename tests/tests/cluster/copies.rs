@@ -31,7 +31,12 @@ fn a_clone_serves_without_writing_until_it_is_chosen() {
     await_problem(&clone, CLAIM);
     original.stop();
     clone.restart();
-    assert!(clone.administer(&["backup"], "").errors.contains(CLAIM));
+    assert!(
+        clone
+            .administer(&["backup"], "")
+            .errors
+            .contains("a copy of this cluster also uses the backup")
+    );
     original.restart();
     assert_eq!(saved(&original, &scratch), ["original"]);
 

@@ -77,7 +77,11 @@ fn nodes_that_have_every_group_defer_mail_and_catch_up() {
     let scratch = Scratch::new();
     let mut cluster = Cluster::start_with(3, |options| saving_to(options, &scratch));
     assert_eq!(roll_back(&mut cluster), [""; 0]);
-    assert!(cluster.nodes[0].output().contains("`facteur backup catch-up`"));
+    assert!(
+        cluster.nodes[0]
+            .output()
+            .contains("It merges any later changes from the backup")
+    );
     run(&cluster.nodes[0], "recover --yes --force");
     cluster.nodes[0].restart();
     run(&cluster.nodes[0], "backup catch-up");

@@ -65,7 +65,7 @@ pub enum BackupCommand {
         #[command(flatten)]
         groups: GroupsArgument,
     },
-    /// Get back the changes that a recovery or takeover has lost and the backup has
+    /// Follow the merge of the changes that only the backup has, and list its conflicts
     CatchUp(catch_up::CatchUpArguments),
     /// Make this cluster the writer of its backup and bucket, in place of a copy of it
     Claim {
@@ -157,7 +157,7 @@ pub(crate) async fn run(
                 exit: Exit::Usage,
             })
         }
-        Some(BackupCommand::CatchUp(catch_up)) => catch_up::run(catch_up, format, service, console).await,
+        Some(BackupCommand::CatchUp(catch_up)) => catch_up::run(catch_up, format, services, console).await,
         Some(BackupCommand::Claim { consent }) => claim::run(*consent, format, services, console).await,
         Some(BackupCommand::Show(show)) => {
             let query = show.query();

@@ -42,5 +42,19 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
             "to reach the service on this machine, pass --config {file}"
         ));
     }
+    if exit == admin_cli::Exit::Unavailable && !has_target {
+        explain_fence(&settings.server.data_dir);
+    }
     Ok(exit.into())
+}
+
+/// A fenced server has exited, so only its files can say why nobody answers.
+fn explain_fence(data_dir: &Path) {
+    let disk = disk::RealDisk::unlocked(data_dir);
+    let Ok(Some(contradiction)) = replicas::recorded_contradiction(&disk) else {
+        return;
+    };
+    let known = replicas::persisted_topology(&disk).ok().flatten();
+    output::print_error("the server on this machine has stopped itself:");
+    server::compose::fence_failure(contradiction, known.as_ref()).report();
 }

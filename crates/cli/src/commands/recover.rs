@@ -37,16 +37,35 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     completeness::check(data.path(), &[MissingPart::Watermark])?;
     let context = ProcessContext::of(settings, data, build)?;
     let placement = last_node::placement(&context.data, &configured)?;
-    check_complete(&placement)?;
+    let known = replicas::persisted_topology(&*context.data.disk()).ok().flatten();
+    check_complete(
+        &placement,
+        known
+            .as_ref()
+            .map(|known| server::compose::remedy(known, |node| node == placement.this).advice),
+    )?;
     warn_of_awaited_nodes(&context);
-    confirm(&placement, recover)?;
+    check_name(&placement, recover)?;
     let witnessed = runtime.block_on(Box::pin(ask_witnesses(
         &context,
         &configured,
         build,
         recover.force,
     )))?;
-    let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement, witnessed)))?;
+    if recover.confirm.is_none() {
+        let name = placement.name(placement.this).unwrap_or_default();
+        let effect = loss(&placement, name) + effect_on_backup(recover, &witnessed);
+        recover
+            .consent
+            .obtain(&mut TerminalPrompt, &effect, Answer::Open(name))
+            .or_exit(Exit::Usage, "recover")?;
+    }
+    let renewed = runtime.block_on(Box::pin(force_single_node(
+        &context,
+        placement,
+        witnessed,
+        !recover.no_catch_up,
+    )))?;
     // A backup destination that hangs may still occupy a thread.
     runtime.shutdown_background();
     let next = next_step(&context);
@@ -94,7 +113,7 @@ fn claim_backup(context: &ProcessContext, recover: &RecoverArguments) -> Result<
 }
 
 /// Returns the line that leads into the catch-up, if one may be needed.
-fn next_step(context: &ProcessContext) -> &'static str {
+fn next_step(context: &ProcessContext) -> String {
     let known = context.known.get();
     let forks = Vec::from_iter(
         known
@@ -103,14 +122,21 @@ fn next_step(context: &ProcessContext) -> &'static str {
             .flat_map(|forks| forks.values()),
     );
     if forks.is_empty() {
-        ""
-    } else if forks.iter().any(|fork| fork.point().is_some()) {
-        "The backup has later changes. Once the node runs, get them back with `facteur backup catch-up`; until then, mail for unknown \
-         addresses is deferred.\n"
-    } else {
-        "The backup may have later changes. Once the node runs and reaches it, get them back with `facteur backup catch-up`; until then, \
-         mail for unknown addresses is deferred.\n"
+        return String::new();
     }
+    let has = if forks.iter().any(|fork| fork.point().is_some()) {
+        "has"
+    } else {
+        "may have"
+    };
+    let action = if known.as_ref().is_some_and(|known| known.backup.job.is_enabled()) {
+        "it merges them, and `facteur doctor` shows that catch-up"
+    } else {
+        "get them back with `facteur backup catch-up`"
+    };
+    format!(
+        "The backup {has} later changes. Once the node runs and reaches the backup, {action}. Until then, mail for unknown addresses is deferred.\n"
+    )
 }
 
 /// Warns if this node may belong to a second cluster, which empty nodes have bootstrapped.
@@ -126,30 +152,40 @@ fn warn_of_awaited_nodes(context: &ProcessContext) {
 }
 
 /// Refuses to abandon groups that only other nodes have.
-fn check_complete(placement: &Placement) -> Result<(), Failure> {
+fn check_complete(placement: &Placement, remedy: Option<String>) -> Result<(), Failure> {
     let missing: Vec<String> = placement.elsewhere().map(|group| group.0.to_string()).collect();
     if missing.is_empty() {
         return Ok(());
     }
     let missing = missing.join(", ");
     let line = format!("this node has no replica of groups {missing}: their mail would be lost");
-    Err(Failure::new(Exit::Data, line)
-        .advise("use `facteur salvage --to DIR` to export the mail from each surviving node"))
+    Err(Failure::new(Exit::Data, line).advise(remedy.unwrap_or_else(|| {
+        "use `facteur salvage --to DIR` to export the mail from each surviving node".to_owned()
+    })))
 }
 
-fn confirm(placement: &Placement, recover: &RecoverArguments) -> Result<(), Failure> {
+fn check_name(placement: &Placement, recover: &RecoverArguments) -> Result<(), Failure> {
     let name = placement.name(placement.this).unwrap_or_default();
-    match &recover.confirm {
-        Some(confirmed) if confirmed == name => Ok(()),
-        Some(_) => Err(Failure::new(
+    if recover
+        .confirm
+        .as_ref()
+        .is_some_and(|confirmed| confirmed != name)
+    {
+        return Err(Failure::new(
             Exit::Usage,
             format!("not confirmed: this node is {name}; nothing was changed"),
-        )),
-        None => {
-            let (loss, answer) = (loss(placement, name), Answer::Open(name));
-            let agreed = recover.consent.obtain(&mut TerminalPrompt, &loss, answer);
-            agreed.or_exit(Exit::Usage, "recover")
-        }
+        ));
+    }
+    Ok(())
+}
+
+fn effect_on_backup(recover: &RecoverArguments, witnessed: &Witnessed) -> &'static str {
+    if recover.no_catch_up {
+        "\nLater changes in the backup will be discarded, with their mail."
+    } else if witnessed.last_group.is_some() {
+        "\nLater changes in the backup will be merged, and are not lost."
+    } else {
+        ""
     }
 }
 
@@ -221,6 +257,7 @@ async fn force_single_node(
     context: &ProcessContext,
     placement: Placement,
     witnessed: Witnessed,
+    catches_up: bool,
 ) -> Result<u64, Failure> {
     let (storage, _, takeover) =
         last_node::start(context, placement, consensus::GapPolicy::Refuse, &witnessed).await?;
@@ -236,7 +273,10 @@ async fn force_single_node(
             let created = storage.replicas.create_lost_groups(last, takeover).await;
             created.or_exit(Exit::Software, "topology")?;
         }
-        let finished = storage.replicas.finish_recovery(witnessed.is_overruled).await;
+        let finished = storage
+            .replicas
+            .finish_recovery(witnessed.is_overruled, catches_up)
+            .await;
         finished.or_exit(Exit::Io, "recover").map(|()| renewed)
     };
     let renewed = renewed.await;

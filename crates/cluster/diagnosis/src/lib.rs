@@ -12,6 +12,7 @@ mod fix;
 mod kubernetes;
 mod page;
 mod problem;
+mod recovery;
 #[cfg(test)]
 mod tests;
 mod tiers;
@@ -26,5 +27,6 @@ pub use cluster_state::{ClusterState, format_groups};
 pub use fix::Fix;
 pub use page::status_page;
 pub use problem::{Check, Problem};
+pub use recovery::remedy;
 pub use verdict::{CheckState, Diagnosis, HEARTBEAT_INTERVAL};
 pub use wording::{describe_expiry, size_cell};

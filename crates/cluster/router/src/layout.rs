@@ -1,10 +1,13 @@
 //! Maps groups to nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
 use topology::{FeatureLevel, SlotMap, Topology};
+
+use crate::deferral::Deferral;
 
 /// The layout of a cluster: its slot map, and the nodes that hold a replica of each group.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,8 +28,7 @@ pub struct Layout {
     incomplete: BTreeSet<GroupId>,
     /// The groups that a takeover has yet to restore from the backup.
     pub(crate) lost: BTreeSet<GroupId>,
-    /// Whether accounts have yet to return from a backup.
-    pub(crate) may_lack_accounts: bool,
+    pub(crate) deferral: Arc<Deferral>,
     /// The nodes outside the primary site that have no voter, and so serve nobody.
     reserves: BTreeSet<String>,
 }
@@ -77,7 +79,7 @@ impl Layout {
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
             lost: BTreeSet::new(),
-            may_lack_accounts: false,
+            deferral: Arc::default(),
             reserves: BTreeSet::new(),
         })
     }
@@ -95,7 +97,7 @@ impl Layout {
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
             lost: BTreeSet::new(),
-            may_lack_accounts: false,
+            deferral: Arc::default(),
             reserves: BTreeSet::new(),
         }
     }
@@ -130,7 +132,7 @@ impl Layout {
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
             lost: topology.sites.reconciliation.lost.clone(),
-            may_lack_accounts: topology.backup.may_lack_accounts(),
+            deferral: Arc::new(Deferral::of(topology)),
             redirects: BTreeMap::new(),
         }
     }

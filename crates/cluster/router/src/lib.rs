@@ -13,6 +13,7 @@ mod address_discovery;
 mod all_nodes;
 mod authentication;
 mod backups;
+mod deferral;
 mod delivery;
 mod destination;
 mod durations;
@@ -47,6 +48,7 @@ mod upload;
 
 pub use account_turns::{AccountTurns, Turn};
 pub use address_discovery::{AddressSources, find_moved_nodes};
+pub use deferral::Deferral;
 pub use delivery::log_outage;
 pub use destination::Destination;
 pub use layout::{Layout, LayoutError};

@@ -112,7 +112,7 @@ impl Router {
     /// # Errors
     /// A transient error in that case.
     pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
-        self.check_has_all_accounts()?;
+        self.deferral().check_address(address)?;
         let is_awaited = self.awaits_initial_node() && address.domain().is_some();
         match is_awaited && self.domain_of(address).await?.is_none() {
             true => Err(AWAITS_INITIAL_NODE),

@@ -18,6 +18,7 @@ use rpc::Links;
 use throttle::WaitLog;
 
 use crate::account_turns::AccountTurns;
+use crate::deferral::Deferral;
 use crate::destination::Destination;
 use crate::durations::{Durations, RequestTimer};
 use crate::group_gate::GroupGates;
@@ -395,18 +396,10 @@ impl Router {
         self.routes().layout.awaits_initial_node()
     }
 
-    /// Fails while accounts have yet to return from a backup, so that an unknown address or domain proves nothing. Call it before the
-    /// lookup, during which the last one may return.
-    ///
-    /// # Errors
-    /// A transient error in that case.
-    pub fn check_has_all_accounts(&self) -> Result<(), StoreError> {
-        match self.routes().layout.may_lack_accounts {
-            true => Err(StoreError::unavailable(
-                "accounts have yet to return from the backup; see `facteur doctor`",
-            )),
-            false => Ok(()),
-        }
+    /// Returns what has yet to return from a backup.
+    #[must_use]
+    pub fn deferral(&self) -> Arc<Deferral> {
+        Arc::clone(&self.routes().layout.deferral)
     }
 
     pub(crate) fn may_lack_records(&self, slot: mailstore::Slot) -> bool {

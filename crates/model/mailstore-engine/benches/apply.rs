@@ -107,6 +107,7 @@ fn import(mailbox: MailboxId, first: u32) -> Command {
         uid: Uid::new(number),
         saved: None,
         uidl: Uidl::parse(&format!("{number:08x}69a5c1f0")),
+        joined_thread: None,
     });
     Command::Import(ImportCommand::Messages {
         mailbox,

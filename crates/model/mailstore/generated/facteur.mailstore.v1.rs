@@ -4315,6 +4315,9 @@ pub struct ImportedMessage {
     pub saved: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "4")]
     pub uidl: ::core::option::Option<Uidl>,
+    /// Of a restored message, from feature level 14 on.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub joined_thread: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// Changes at the source since the import. UIDs are source UIDs.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -19,7 +19,7 @@ use std::fmt;
 use crate::flags::NamedFlags;
 use crate::ids::{BlobId, MailboxId, ModSeq, Uid, UidValidity};
 use crate::mailbox::SpecialUse;
-use crate::message::NewMessage;
+use crate::message::{NewMessage, ThreadId};
 use crate::name::MailboxName;
 use crate::script::Script;
 use crate::time::Timestamp;
@@ -61,6 +61,8 @@ pub struct ImportedMessage {
     pub saved: Option<Timestamp>,
     /// The POP3 unique-id at the source.
     pub uidl: Option<Uidl>,
+    /// The thread that a restored message had joined, if its own headers name another.
+    pub joined_thread: Option<ThreadId>,
 }
 
 /// A message's imported or pinned POP3 unique-id (RFC 1939 §7): 1 to 70 printable octets.

@@ -554,6 +554,10 @@ pub struct BackupState {
     pub is_unforced: bool,
     #[prost(uint64, tag = "6")]
     pub settled: u64,
+    #[prost(message, optional, tag = "7")]
+    pub job: ::core::option::Option<CatchUpJob>,
+    #[prost(message, optional, tag = "8")]
+    pub awaited: ::core::option::Option<Awaited>,
 }
 /// The groups whose abandoned history may have changes that a takeover has lost.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -579,7 +583,10 @@ pub struct Fork {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupStep {
-    #[prost(oneof = "backup_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(
+        oneof = "backup_step::Step",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+    )]
     pub step: ::core::option::Option<backup_step::Step>,
 }
 /// Nested message and enum types in `BackupStep`.
@@ -607,7 +614,51 @@ pub mod backup_step {
         Claim(u64),
         #[prost(uint64, tag = "10")]
         Finish(u64),
+        #[prost(bool, tag = "11")]
+        EnableJob(bool),
+        #[prost(uint64, tag = "12")]
+        RequestPass(u64),
+        #[prost(uint64, tag = "13")]
+        BeginPass(u64),
+        /// Only `ended`, `has_failed` and `conflicts` are set.
+        #[prost(message, tag = "14")]
+        EndPass(super::CatchUpJob),
+        #[prost(uint64, tag = "15")]
+        SeePass(u64),
+        /// Only `domains` is set.
+        #[prost(message, tag = "16")]
+        AwaitDomains(super::Awaited),
+        #[prost(message, tag = "17")]
+        Narrow(super::Awaited),
     }
+}
+/// The job that merges abandoned histories, by the numbers of its passes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CatchUpJob {
+    #[prost(uint64, tag = "1")]
+    pub begun: u64,
+    #[prost(uint64, tag = "2")]
+    pub ended: u64,
+    #[prost(uint64, tag = "3")]
+    pub requested: u64,
+    #[prost(uint64, tag = "4")]
+    pub seen: u64,
+    #[prost(bool, tag = "5")]
+    pub has_failed: bool,
+    /// The number of reports of conflicts that nobody has seen.
+    #[prost(uint64, tag = "6")]
+    pub conflicts: u64,
+}
+/// The recipients that have yet to return from a backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Awaited {
+    /// Otherwise any address may.
+    #[prost(bool, tag = "1")]
+    pub lists_addresses: bool,
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What the controller and the operator have decided about the layout.
 #[derive(Clone, PartialEq, ::prost::Message)]

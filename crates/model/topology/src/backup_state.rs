@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use mailstore::time::Timestamp;
 use mailstore::{ClusterId, GroupId, NodeId, Takeover};
 
+use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
+
 /// The cluster's relation to its backup.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackupState {
@@ -22,6 +24,10 @@ pub struct BackupState {
     pub has_yielded: bool,
     /// Whether the last takeover was a recovery without `--force`, which must not supersede a cluster that still runs.
     pub is_unforced: bool,
+    /// The job that merges the forks.
+    pub job: CatchUpJob,
+    /// What the forks and restores have yet to bring back. It is meaningless without any.
+    pub awaited: Awaited,
 }
 
 /// The forks of one takeover.
@@ -70,6 +76,8 @@ pub enum BackupStep {
     Yield(Timestamp),
     /// Makes this cluster the writer.
     Claim(Timestamp),
+    /// Changes the job, or what is awaited.
+    CatchUp(CatchUpStep),
 }
 
 impl Fork {
@@ -84,7 +92,7 @@ impl Fork {
 }
 
 impl BackupState {
-    /// Returns whether a backup may have accounts that are yet to return. Mail for unknown addresses is then deferred.
+    /// Returns whether a backup may have accounts that are yet to return.
     #[must_use]
     pub fn may_lack_accounts(&self) -> bool {
         !self.forks.is_empty() || !self.restores.is_empty()
@@ -112,6 +120,7 @@ impl BackupState {
             BackupStep::Abandon(takeover, mut forks) if takeover > self.settled => {
                 forks.extend(self.forks.remove(&takeover).unwrap_or_default());
                 self.forks.insert(takeover, forks);
+                self.awaited.addresses = None;
             }
             BackupStep::Finish(takeover) => {
                 self.forks.remove(&takeover);
@@ -135,6 +144,7 @@ impl BackupState {
                 self.restores.clear();
                 self.settled = current;
             }
+            BackupStep::CatchUp(step) => self.job.step(step, &mut self.awaited, current),
             BackupStep::MarkUnforced => self.is_unforced = true,
             BackupStep::Yield(claim) => self.has_yielded |= claim == self.claim,
             BackupStep::Claim(claim) if claim > self.claim => {
@@ -145,6 +155,9 @@ impl BackupState {
             BackupStep::Abandon(..) | BackupStep::Claim(_) => {}
         }
         self.forks.retain(|_, forks| !forks.is_empty());
+        if !self.may_lack_accounts() {
+            self.awaited = Awaited::default();
+        }
     }
 }
 

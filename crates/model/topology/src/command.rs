@@ -141,6 +141,7 @@ impl Command {
             | Self::ChangeSites(_)
             | Self::ChangeStandbys(..)
             | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
+            Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::RECOVERY,
             Self::Backup(_) => FeatureLevel::REMEDIES,
             Self::Layout(_) => FeatureLevel::PLACEMENT,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,

@@ -73,6 +73,8 @@ impl FeatureLevel {
     pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
     /// Adds recorded leaders, placement by the used share of each disk, and splits. It stays open until version 0.4.0 is released.
     pub const PLACEMENT: Self = Self(14);
+    /// Also adds the catch-up as a job, which defers only the mail of what is missing, and threads of restored messages.
+    pub const RECOVERY: Self = Self::PLACEMENT;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::PLACEMENT;
 }

@@ -9,6 +9,7 @@ use mailstore::time::Timestamp;
 use mailstore::{GroupId, Slot, Takeover};
 
 use crate::backup_state::{BackupStep, Fork};
+use crate::catch_up::CatchUpStep;
 use crate::model::{Epoch, FeatureLevel, Group, NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 use crate::reconciliation::Reconciliation;
@@ -94,16 +95,7 @@ impl Topology {
             moved.outcome = MoveOutcome::Aborted;
         }
         after.sites = self.sites_after(plan);
-        after.backup.take_over();
-        if self.feature_level >= FeatureLevel::REMEDIES {
-            let forks = plan
-                .voters
-                .iter()
-                .map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
-            after
-                .backup
-                .step(BackupStep::Abandon(number, forks.collect()), number);
-        }
+        after.open_forks(plan, number);
         for name in &plan.revoked_tokens {
             // It may have descended from an earlier one.
             let _ = after.revoke_api_token(name);
@@ -126,6 +118,22 @@ impl Topology {
         }
         (after.takeover, after.epoch, after.is_rolled_back) = (number, Epoch(number.0), false);
         after
+    }
+
+    /// Records that the backup may have changes that a takeover loses.
+    fn open_forks(&mut self, plan: &TakeoverPlan, number: Takeover) {
+        self.backup.take_over();
+        if self.feature_level >= FeatureLevel::REMEDIES {
+            let forks = plan
+                .voters
+                .iter()
+                .map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
+            self.backup
+                .step(BackupStep::Abandon(number, forks.collect()), number);
+        }
+        if self.feature_level >= FeatureLevel::RECOVERY {
+            self.backup.step(BackupStep::CatchUp(CatchUpStep::Enable), number);
+        }
     }
 
     fn sites_after(&self, plan: &TakeoverPlan) -> Sites {

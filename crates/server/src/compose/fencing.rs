@@ -103,34 +103,14 @@ fn fence(replicas: &Replicas, testimony: Testimony) {
     }
 }
 
-fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failure {
+/// Returns why a contradicted node does not serve, and the remedy.
+pub fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failure {
     let failure = Failure::new(Exit::Config, format!("cluster: {contradiction}"));
     match (contradiction, known) {
         (Contradiction::TakingOver, _) => Failure::restart(contradiction.to_string()),
-        (Contradiction::RolledBack, Some(known)) => {
-            failure.advise(rollback_remedy(known)).advise(MAY_BE_COPY)
-        }
+        (Contradiction::RolledBack, Some(known)) => failure
+            .advise(format!("otherwise {}", diagnosis::remedy(known, |_| true).advice))
+            .advise(MAY_BE_COPY),
         _ => failure,
-    }
-}
-
-/// Returns the steps that keep both the backup's mail and what the rolled-back nodes have accepted.
-fn rollback_remedy(known: &Topology) -> String {
-    let complete = known
-        .nodes
-        .iter()
-        .filter(|(id, _)| known.replicas_on(**id).count() == known.groups.len());
-    let complete = Vec::from_iter(complete.map(|(_, node)| node.name.as_str()));
-    match !complete.is_empty() && known.feature_level >= FeatureLevel::REMEDIES {
-        true => format!(
-            "otherwise stop all storage nodes, run `facteur recover` on {}, start that node, and run `facteur backup catch-up`",
-            complete.join(" or ")
-        ),
-        false => format!(
-            "otherwise keep the data directories, bootstrap a new cluster with the same backup, and run `facteur restore --all --from {}`. \
-             Then add the mail that only the old nodes have: run `facteur salvage --to DIR` on each, and \
-             `facteur import --from maildir:DIR/%u --accounts LIST` with the addresses that DIR has",
-            known.cluster
-        ),
     }
 }

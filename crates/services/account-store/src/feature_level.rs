@@ -237,6 +237,11 @@ fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
             | ImportStep::Finish { .. }
             | ImportStep::Retire { .. } => FeatureLevel::SAFEGUARDS,
         },
+        ImportCommand::Messages { messages, .. }
+            if messages.iter().any(|message| message.joined_thread.is_some()) =>
+        {
+            FeatureLevel::RECOVERY
+        }
         ImportCommand::Mailbox(_)
         | ImportCommand::Messages { .. }
         | ImportCommand::Changes { .. }

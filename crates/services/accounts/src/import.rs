@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{Command, MailboxCommand, Subject};
@@ -9,7 +10,7 @@ use mailstore::flags::NamedFlags;
 use mailstore::import::tracked::{ImportOrigin, ImportStatus, ImportStep, TrackedImport};
 use mailstore::import::{ImportCommand, ImportReply, ImportedMailbox, ImportedMessage};
 use mailstore::limits::IMPORT_MESSAGES_MAX;
-use mailstore::message::{EmailId, NewMessage};
+use mailstore::message::{EmailId, NewMessage, ThreadId};
 use mailstore::ports::ScriptAdministration;
 use mailstore::ports::content::INLINE_TOTAL_BYTES_MAX;
 use mailstore::ports::{
@@ -23,6 +24,15 @@ use crate::AccountRouter;
 
 /// Maximum batches of one call in flight, so that the next ones arrive while the storage waits for fsync.
 const CONCURRENT_BATCHES_MAX: usize = 4;
+
+/// What clients know a restored message by.
+#[derive(Clone, Copy, Debug)]
+pub struct MessageIdentity {
+    /// Its EMAILID, which is also its UIDL unless it has another.
+    pub email_id: EmailId,
+    /// See [`ImportedMessage::joined_thread`].
+    pub joined_thread: Option<ThreadId>,
+}
 
 #[async_trait]
 impl Import for AccountRouter {
@@ -43,7 +53,8 @@ impl Import for AccountRouter {
         messages: Vec<MessageWithContent>,
     ) -> Result<ImportReply, StoreError> {
         let account = self.select(account).await?;
-        self.import_batches((account, mailbox), None, messages).await
+        self.import_batches((account, mailbox), None, messages, Vec::new())
+            .await
     }
 
     async fn import_changes(
@@ -143,7 +154,7 @@ impl Import for AccountRouter {
                 imported(self.propose(Subject::Account(account), command).await?)
             }
             Err((origin, mailbox, messages)) => {
-                self.import_batches((account, mailbox), Some(&origin), messages)
+                self.import_batches((account, mailbox), Some(&origin), messages, Vec::new())
                     .await
             }
         }
@@ -151,12 +162,28 @@ impl Import for AccountRouter {
 }
 
 impl AccountRouter {
-    /// Imports any number of messages. A tracked import has an origin.
+    /// Like [`Import::import_messages`], for messages that may keep their identities.
+    pub fn restore_messages<'a>(
+        &'a self,
+        account: &'a AccountSelector,
+        mailbox: MailboxId,
+        messages: Vec<(MessageWithContent, Option<MessageIdentity>)>,
+    ) -> BoxFuture<'a, Result<ImportReply, StoreError>> {
+        Box::pin(async move {
+            let account = self.select(account).await?;
+            let (messages, identities) = messages.into_iter().unzip();
+            self.import_batches((account, mailbox), None, messages, identities)
+                .await
+        })
+    }
+
+    /// Imports any number of messages. A tracked import has an origin. A message without an identity at its index gets a new one.
     async fn import_batches(
         &self,
         (account, mailbox): (AccountId, MailboxId),
         origin: Option<&ImportOrigin>,
         messages: Vec<MessageWithContent>,
+        identities: Vec<Option<MessageIdentity>>,
     ) -> Result<ImportReply, StoreError> {
         // Before any batch, so that the caller can repeat the call.
         Box::pin(self.await_room(self.group_at(account))).await?;
@@ -165,7 +192,15 @@ impl AccountRouter {
             // Arrival order determines their order in the mailbox.
             false => 1,
         };
-        let batches = in_batches(messages).into_iter();
+        let mut identities = identities.into_iter();
+        let identified = |batch: Vec<MessageWithContent>| {
+            Vec::from_iter(
+                batch
+                    .into_iter()
+                    .map(|message| (message, identities.next().flatten())),
+            )
+        };
+        let batches = in_batches(messages).into_iter().map(identified);
         let added: Vec<_> = batches
             .map(|batch| self.import_batch((account, mailbox), origin, batch))
             .collect();
@@ -180,22 +215,23 @@ impl AccountRouter {
         &self,
         (account, mailbox): (AccountId, MailboxId),
         origin: Option<&ImportOrigin>,
-        batch: Vec<MessageWithContent>,
+        batch: Vec<(MessageWithContent, Option<MessageIdentity>)>,
     ) -> Result<ImportReply, StoreError> {
         let mut messages = Vec::with_capacity(batch.len());
         let mut contents = Vec::with_capacity(batch.len());
-        for message in batch {
+        for (message, identity) in batch {
             messages.push(ImportedMessage {
                 message: NewMessage {
                     blob: BlobId::of(&message.content),
                     size: u32::try_from(message.content.len()).map_err(|_| Rejection::MessageTooLarge)?,
                     flags: message.flags,
                     internal_date: message.internal_date,
-                    email_id: EmailId(self.random()),
+                    email_id: identity.map_or_else(|| EmailId(self.random()), |identity| identity.email_id),
                 },
                 uid: message.uid,
                 saved: message.saved,
                 uidl: message.uidl,
+                joined_thread: identity.and_then(|identity| identity.joined_thread),
             });
             contents.push(message.content);
         }

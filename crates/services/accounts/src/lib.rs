@@ -40,5 +40,6 @@ mod teams;
 mod tenant_administration;
 
 pub use account_router::{AccountDefaults, AccountRouter};
+pub use import::MessageIdentity;
 pub use provisioning::AccountToProvision;
 pub use targets::{FoundTarget, Reach};

@@ -21,7 +21,7 @@ impl MtaDirectory for AccountRouter {
         if self.backends().default_backends.names(name) {
             return Ok(true);
         }
-        let completeness = self.check_has_all_accounts();
+        let completeness = self.deferral().check_domain(name);
         match self.indexed_domain(name).await.map_err(temporary)? {
             Some(domain) if domain.settings.hosting == Hosting::On => Ok(true),
             None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),

@@ -70,7 +70,7 @@ impl AccountRouter {
 
     async fn provision(&self, user: &AccountToProvision) -> Result<AddressRecord, StoreError> {
         // The user's own account would then find its address taken.
-        self.check_has_all_accounts()?;
+        self.deferral().check_address(&user.address)?;
         let addition = self.prepare_creation(&user.address).await?;
         self.note_domain(DomainName::of(&user.address)).await?;
         let defaults = self.default_limits(&user.address).await?;

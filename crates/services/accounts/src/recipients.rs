@@ -9,7 +9,7 @@ use mailstore::envelope_address::{EnvelopeAddress, Reading};
 use mailstore::ports::{BackendDelivery, Recipient, RecipientRefusal};
 use mailstore::{AccountId, StoreError};
 
-use router::log_outage;
+use router::{Deferral, log_outage};
 
 use crate::AccountRouter;
 use crate::delivery::refusal;
@@ -58,21 +58,28 @@ impl AccountRouter {
         sent: &EnvelopeAddress,
         purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
-        let completeness = self.check_has_all_accounts();
-        match (
-            self.find_recipient(sent, purpose, completeness.is_ok()).await,
-            completeness,
-        ) {
-            (Err(RecipientRefusal::Unknown), Err(cause)) => Err(temporary(cause)),
-            (found, _) => found,
-        }
+        let deferral = self.deferral();
+        let found = self.find_recipient(sent, purpose, &deferral).await;
+        let checked = match &found {
+            // A removed account may have been brought back.
+            Err(RecipientRefusal::Unknown) => deferral.check_addresses(
+                sent.readings(self.delimiters())
+                    .into_iter()
+                    .flat_map(|reading| reading.spellings()),
+            ),
+            Ok(recipient) if recipient.backend.is_some() && matches!(purpose, Purpose::Delivery(_)) => {
+                deferral.check_backends()
+            }
+            Ok(_) | Err(_) => Ok(()),
+        };
+        checked.map_err(temporary).and(found)
     }
 
     async fn find_recipient(
         &self,
         sent: &EnvelopeAddress,
         purpose: Purpose,
-        has_all_accounts: bool,
+        deferral: &Deferral,
     ) -> Result<Recipient, RecipientRefusal> {
         let whole = sent.whole();
         if let Some(account) = self.local_account(whole).await? {
@@ -93,8 +100,17 @@ impl AccountRouter {
             |candidate: &&Candidate<'_>| local.is_none_or(|found| found.by.sent != candidate.sent);
         let longer: Vec<_> = candidates.iter().take_while(is_longer).copied().collect();
         // A missing account would come before a shorter user, a backend, an identity source and the catch-all.
-        if !has_all_accounts && !local.is_some_and(|found| longer.is_empty() || found.by.sent.has_plus()) {
-            return Err(RecipientRefusal::Unknown);
+        if !local.is_some_and(|found| longer.is_empty() || found.by.sent.has_plus()) {
+            let readings = longer
+                .iter()
+                .flat_map(|candidate| [candidate.sent, candidate.target]);
+            let catch_alls = [sent, &target]
+                .into_iter()
+                .filter(|_| local.is_none())
+                .filter_map(EnvelopeAddress::catch_all);
+            deferral
+                .check_addresses(readings.flat_map(|reading| reading.spellings()).chain(catch_alls))
+                .map_err(temporary)?;
         }
         let found = match self.default_backend(&target) {
             // The backend knows its own users, and asking an identity source would auto-provision an account here.

@@ -38,7 +38,7 @@ impl AccountRouter {
             ));
         }
         if is_from_source {
-            self.check_has_all_accounts()?;
+            self.deferral().check_address(&address)?;
         }
         let accounts = match self.prepare_creation(&address).await? {
             AccountCreation::New(account) => (account, None),

@@ -73,6 +73,8 @@ pub(crate) struct BackupAgent {
     pub(crate) options: BackupOptions,
     /// The repository that this node writes to.
     pub(crate) attached: Mutex<Option<Repository>>,
+    /// The marker of the destination with which the last takeover has been compared.
+    pub(crate) compared_marker: Mutex<Option<String>>,
     /// Held while the destination is opened, which writes the node's marker.
     pub(crate) attaching: tokio::sync::Mutex<()>,
     /// Whether the replicas know what the destination has.
@@ -168,6 +170,7 @@ impl BackupAgent {
             yielded: Mutex::default(),
             destination_state: Mutex::default(),
             state_changed: tokio::sync::Notify::new(),
+            compared_marker: Mutex::default(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
             catch_ups: Bulkhead::new(1),

@@ -13,10 +13,15 @@ use mailstore::{ErrorKind, GroupId, NodeId, StoreError, Takeover};
 use replicas::Replicas;
 use router::TopologyAccess;
 use tokio::time::Instant;
-use topology::{BackupStep, Command, FeatureLevel, Fork, ForkPoint, Forks, NodeState, Topology};
+use topology::{
+    Awaited, BackupStep, CatchUpStep, Command, FeatureLevel, Fork, ForkPoint, Forks, NodeState, Topology,
+};
 
+use crate::agent::BackupAgent;
 use crate::error::store_error;
+use crate::new_domains;
 use crate::node_backups::NodeBackups;
+use crate::restore::catch_up::position;
 use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -68,13 +73,45 @@ impl NodeBackups {
         }
     }
 
+    /// Below its feature level, the step is left out, and all unknown addresses and domains stay deferred.
+    pub(crate) async fn record_if_supported(&self, step: CatchUpStep) -> Result<(), StoreError> {
+        if self.store.replication().known_feature_level() < Some(FeatureLevel::RECOVERY) {
+            return Ok(());
+        }
+        self.record(BackupStep::CatchUp(step)).await
+    }
+
+    /// Ends all deferral. Only histories that were compared are discarded: the others open again when the backup returns.
+    pub(crate) async fn give_up(&self) -> Result<(), StoreError> {
+        let state = self
+            .store
+            .replication()
+            .known_topology()
+            .map(|known| known.backup.clone())
+            .unwrap_or_default();
+        if !state.job.is_enabled() || (state.is_compared() && !state.forks.is_empty()) {
+            return self.record(BackupStep::GiveUp).await;
+        }
+        for (takeover, forks) in state.forks {
+            tracing::warn!(
+                takeover = takeover.0,
+                "serving without an abandoned history; it is merged if the backup returns"
+            );
+            self.record(BackupStep::Close(takeover, forks.into_keys().collect()))
+                .await?;
+        }
+        for cluster in state.restores {
+            self.record(BackupStep::FinishRestore(cluster)).await?;
+        }
+        Ok(())
+    }
+
     /// Records what this node finds out about the backup. Never returns.
     pub fn keep_state<'a>(&'a self, replicas: &'a Replicas) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let mut compared_marker = None;
             loop {
                 if self.can_record()
-                    && let Err(error) = self.update_state(replicas, &mut compared_marker).await
+                    && let Err(error) = self.update_state(replicas).await
                 {
                     tracing::info!(%error, "failed to compare the cluster with its backup; will retry");
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -84,11 +121,7 @@ impl NodeBackups {
         })
     }
 
-    async fn update_state(
-        &self,
-        replicas: &Replicas,
-        compared_marker: &mut Option<String>,
-    ) -> Result<(), StoreError> {
+    async fn update_state(&self, replicas: &Replicas) -> Result<(), StoreError> {
         if replicas.is_rollback_overruled() {
             self.claim().await?;
         }
@@ -98,17 +131,12 @@ impl NodeBackups {
         for step in self.compare_forks(replicas).await? {
             self.record(step).await?;
         }
-        let marker = self
-            .agent()
-            .ok()
-            .and_then(|agent| Some(agent.attached.lock().as_ref()?.node_marker()?.to_owned()));
-        if marker.is_some()
-            && marker != *compared_marker
-            && replicas.takeover().0 > self.store.steady_now().before(RECHECK_TIME).seconds()
+        if let Ok(agent) = self.agent()
+            && let marker @ Some(_) = agent.uncompared_marker()
         {
             self.compare_again().await?;
             tracing::info!("compared the last recovery or takeover with the backup destination");
-            *compared_marker = marker;
+            *agent.compared_marker.lock() = marker;
         }
         Ok(())
     }
@@ -116,7 +144,10 @@ impl NodeBackups {
     /// Opens the groups that are behind the backup after all.
     pub(crate) async fn compare_again(&self) -> Result<(), StoreError> {
         for (takeover, forks) in self.overlooked_forks().await? {
-            self.record(BackupStep::Abandon(takeover, forks)).await?;
+            let domains = self.await_domains(takeover, &forks).await?;
+            for step in [BackupStep::Abandon(takeover, forks)].into_iter().chain(domains) {
+                self.record(step).await?;
+            }
         }
         Ok(())
     }
@@ -169,6 +200,7 @@ impl NodeBackups {
                     .into_iter()
                     .filter(|group| !behind.contains_key(group))
                     .collect();
+                steps.extend(self.await_domains(takeover, &behind).await?);
                 steps.extend([
                     BackupStep::Advance(takeover, behind),
                     BackupStep::Close(takeover, complete),
@@ -176,6 +208,28 @@ impl NodeBackups {
             }
             Ok(steps)
         })
+    }
+
+    /// Returns the step that defers the mail of the domains that these forks lack.
+    async fn await_domains(
+        &self,
+        takeover: Takeover,
+        forks: &Forks,
+    ) -> Result<Option<BackupStep>, StoreError> {
+        let Some(agent) = self
+            .agent()
+            .ok()
+            .filter(|agent| !forks.is_empty() && agent.state(|state| state.job.is_enabled()))
+        else {
+            return Ok(None);
+        };
+        let repository = agent.repository().await.map_err(store_error)?;
+        let forks = forks
+            .iter()
+            .map(|(group, fork)| (*group, position(*fork)))
+            .collect();
+        let domains = Awaited::bounded(new_domains::since(&repository, takeover, forks).await?);
+        Ok(Some(BackupStep::CatchUp(CatchUpStep::AwaitDomains(domains))))
     }
 
     async fn compare(
@@ -193,9 +247,18 @@ impl NodeBackups {
             group = group.0,
             term,
             index,
-            "the backup has changes that this cluster lacks; run `facteur backup catch-up`"
+            "the backup has changes that this cluster lacks; see `facteur doctor`"
         );
         Ok(Some((group, Fork::Behind(ForkPoint { term, index }))))
+    }
+}
+
+impl BackupAgent {
+    /// Returns the marker of the open destination, if a recent takeover has yet to be compared with it.
+    pub(crate) fn uncompared_marker(&self) -> Option<String> {
+        let marker = self.attached.lock().as_ref()?.node_marker()?.to_owned();
+        let is_recent = self.replicas.takeover().0 > self.store.steady_now().before(RECHECK_TIME).seconds();
+        (is_recent && self.compared_marker.lock().as_ref() != Some(&marker)).then_some(marker)
     }
 }
 

@@ -5,9 +5,11 @@
 //! completed by repeating it.
 
 mod all;
+mod batch;
 pub(crate) mod catch_up;
 mod counterparts;
 mod counters;
+mod deferral;
 mod extras;
 mod lease;
 mod mailbox_ids;
@@ -15,10 +17,12 @@ mod messages;
 mod origins;
 mod outlook;
 mod parts;
+mod point_in_time;
 mod present;
 mod queue;
 mod removed;
 mod secured;
+mod setting;
 mod share;
 mod spread;
 mod successor;
@@ -55,8 +59,6 @@ use present::{Present, partition};
 use secured::{SECURED_NOTE, UNCHECKED_NOTE, repeat_securing};
 use successor::is_served;
 use target::{Target, uid_list};
-
-const STILL_DEFERRING: &str = "mail for unknown addresses stays deferred until this command succeeds, or until `facteur backup catch-up --give-up`";
 
 /// A restore request and its progress channel.
 pub(crate) struct Restorer {
@@ -191,6 +193,9 @@ impl Restorer {
             self.check_related(existing, saved).await?;
         }
         let outcome = self.restore(&mut target, saved, existing.as_ref(), wanted).await;
+        if is_in_use && outcome.is_ok() {
+            self.explain_time(&mut target);
+        }
         target.finish(outcome.as_ref().err()).await?;
         outcome
     }

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{LogArchive, Scope};
-use consensus::Blocking;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, StoreError};
+use replicas::BlockingWork;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::MissedTickBehavior;
@@ -47,7 +47,7 @@ enum Due {
 impl BackupAgent {
     /// Backs up the groups that this node leads until the token is cancelled.
     pub(crate) async fn run(self: &Arc<Self>, stop: &CancellationToken) {
-        if matches!(self.store.environment().blocking_work(), Blocking::Inline) {
+        if matches!(self.store.environment().blocking_work(), BlockingWork::Inline) {
             return self.save_until(stop).await;
         }
         // Use a dedicated thread, so that compression and encryption do not delay mail.
@@ -203,9 +203,10 @@ impl BackupAgent {
     }
 
     pub(crate) async fn open_archive(&self, id: GroupId, group: &GroupBackup) -> backup::Result<LogArchive> {
-        let files = self.writable_repository().await?.group(id);
+        let repository = self.writable_repository().await?;
         self.replicas.confirm_history(id).await?;
-        let opened = LogArchive::open(files, &self.source(id)).await?;
+        self.record_forks(&repository, id).await?;
+        let opened = LogArchive::open(repository.group(id), &self.source(id)).await?;
         if let Some(run) = opened.last_run() {
             group.times.lock().run = run;
         }
@@ -303,8 +304,9 @@ impl BackupAgent {
     async fn prune_backup(&self, files: &backup::GroupFiles, group: &GroupBackup) -> backup::Result<()> {
         let now = self.store.steady_now();
         // A catch-up needs the abandoned history, and its state at the fork.
-        let may_prune =
-            self.state(|state| state.forks.is_empty()) && self.store.environment().clock_doubt().is_none();
+        let may_prune = self.state(|state| state.forks.is_empty())
+            && self.uncompared_marker().is_none()
+            && self.store.environment().clock_doubt().is_none();
         if may_prune && group.times.lock().pruned <= now.before(PRUNE_INTERVAL) {
             let pruned = files.prune(&self.options.retention, now).await?;
             tracing::debug!(group = files.group().0, ?pruned, "pruned old backups");

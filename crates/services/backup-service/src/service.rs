@@ -17,12 +17,12 @@ use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
 use mailstore::{AccountId, ClusterId, GroupId, NodeId, Outage, Rejection, StoreError};
-use topology::{BackupStep, Epoch};
+use topology::Epoch;
 
 use crate::error::store_error;
 use crate::identity::{Resolution, ambiguous};
 use crate::node_backups::NodeBackups;
-use crate::restore::{Outlook, Restorer, catch_up};
+use crate::restore::{Outlook, Restorer};
 use crate::{restore_points, show};
 
 /// Interval between progress reports.
@@ -76,6 +76,25 @@ impl BackupService {
         groups.extend(known.iter().flat_map(|known| known.groups.keys()));
         groups.remove(&replicas::TOPOLOGY);
         groups.into_iter().collect()
+    }
+
+    /// Asks for a run of every group that begins after a time, and returns whether all have ended.
+    pub(crate) async fn has_saved_all(&self, since: Timestamp) -> Result<bool, StoreError> {
+        let request = BackupRequest { since, account: None };
+        let saving = self
+            .mail_groups()
+            .into_iter()
+            .map(|group| self.router.save_group(group, request));
+        match sum(try_join_all(saving).await?) {
+            BackupProgress {
+                is_done: false,
+                failure: Some(cause),
+                ..
+            } => Err(StoreError::Unavailable(
+                format!("failed to back up the merged state: {cause}").into(),
+            )),
+            progress => Ok(progress.is_done),
+        }
     }
 
     /// Waits until the node knows its cluster.
@@ -258,7 +277,16 @@ impl Backups for BackupService {
             let restorer = Restorer::new(service, repository, request, sender);
             restorer.run(&measured).await
         });
-        Ok(steps.map_ok(move |step| outlook.add_to(step)).boxed())
+        let reported = move |mut step: RestoreProgress| {
+            // A restore that merges an open history has conflicts, and its clients show only failures.
+            step.failures.extend(
+                step.conflicts
+                    .drain(..)
+                    .map(|conflict| format!("conflict: {conflict}")),
+            );
+            outlook.add_to(step)
+        };
+        Ok(steps.map_ok(reported).boxed())
     }
 
     async fn backup_catch_up(
@@ -269,12 +297,12 @@ impl Backups for BackupService {
         self.backups.check_can_record()?;
         let service = self.clone();
         Ok(progress_stream(move |sender| {
-            catch_up::run(service, repository, is_dry_run, sender)
+            service.catch_up(repository, is_dry_run, sender)
         }))
     }
 
     async fn backup_give_up(&self) -> Result<(), StoreError> {
-        self.backups.record(BackupStep::GiveUp).await?;
+        self.backups.give_up().await?;
         tracing::warn!(
             "gave up what is still missing from the backup, on request; mail for unknown addresses bounces again"
         );

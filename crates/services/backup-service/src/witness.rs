@@ -56,7 +56,11 @@ impl BackupAgent {
                 if let Some(Position { term, index }) = repository.group(group).end(takeovers).await? {
                     self.replicas.expect_history(group, LogPosition { term, index });
                 }
-                match heads.get(&group) {
+                // Until the destination knows of this node's takeover, it has the abandoned history, which is expected to differ.
+                match heads
+                    .get(&group)
+                    .filter(|_| writer.takeover <= takeovers.highest())
+                {
                     Some(head) => repository.group(group).check_log_head(head, takeovers).await,
                     None => Ok(()),
                 }

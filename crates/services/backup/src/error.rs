@@ -85,7 +85,7 @@ pub enum Error {
     Superseded(Takeover),
     /// Another cluster with the same ID uses the destination.
     #[error(
-        "a copy of this cluster also uses the backup, so this one has stopped writing to it; `facteur backup claim` chooses the writer"
+        "a copy of this cluster also uses the backup, so this one has stopped writing to it; see `facteur doctor`"
     )]
     Rival,
     /// Runs exist, and none can be read.

@@ -51,7 +51,7 @@ pub use names::{Position, RunName, SegmentName, Timeline};
 pub use overview::Overview;
 pub use packs::{Location as BackupLocation, S3Credentials, S3Identity, S3Location, SealKey as BackupKey};
 pub use prune::Pruned;
-pub use repository::{Destination, GroupFiles, Repository, Takeovers, Writer};
+pub use repository::{Destination, GroupFiles, RecordedForks, ReportName, Repository, Takeovers, Writer};
 pub use retention::Retention;
 pub use run::{Run, SavedAccount};
 pub use save::{Progress, Scope};

@@ -1,8 +1,10 @@
 //! A repository and its files.
 
 mod destination;
+mod forks;
 mod node_marker;
 mod probe;
+mod reports;
 mod takeovers;
 
 use std::sync::Arc;
@@ -25,6 +27,8 @@ use crate::verify::Fault;
 use node_marker::NodeMarker;
 
 pub use destination::Destination;
+pub use forks::RecordedForks;
+pub use reports::ReportName;
 pub use takeovers::{Takeovers, Writer};
 
 /// The format version that is written. Later versions can read it.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use account_store::SessionShare;
 use accounts::AccountRouter;
+use backup_service::BackupService;
 use futures::TryStreamExt;
 use futures::future::OptionFuture;
 use mailstore::account::AccountState;
@@ -150,6 +151,7 @@ impl Node {
     pub async fn maintain(self, router: AccountRouter, stop: CancellationToken) {
         let _router_guard = self.store.install_router(router.clone());
         let (delivery, due) = (&self.delivery, &self.queues_due);
+        let backups = BackupService::new(&self, router.clone());
         // Content reconciliation and purging can be slow, and must not delay token renewal.
         tokio::join!(
             self.authenticator.maintain_sessions(&stop),
@@ -164,6 +166,7 @@ impl Node {
             ))),
             stop.run_until_cancelled(Box::pin(self.examine_losses())),
             self.backups.run(&stop),
+            stop.run_until_cancelled(backups.keep_catching_up()),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),
             Box::pin(stop.run_until_cancelled(self.keep_dates_right())),

@@ -52,6 +52,8 @@ pub enum Kind {
     LogReferences = 6,
     /// The offloaded bodies of one account.
     Mail = 7,
+    /// What a catch-up has done and left out.
+    Report = 8,
 }
 
 /// A file's permanent, random ID. It is an input to the key of its frames.

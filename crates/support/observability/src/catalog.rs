@@ -520,7 +520,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_backup_catch_up_pending",
         &[],
-        "1 while mail for unknown addresses is deferred, because a catch-up or a restore of all accounts is unfinished.",
+        "1 while a catch-up or a restore of all accounts is unfinished, or a catch-up has conflicts that nobody has seen.",
     ),
     counter(
         "facteur_backup_failures",

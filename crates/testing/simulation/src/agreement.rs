@@ -66,9 +66,6 @@ impl Agreement {
 
 /// Returns what keeps the cluster from being at rest with all its voters, if anything.
 pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
-    if !topology.moves.is_empty() {
-        return Some(format!("{} slot moves did not end", topology.moves.len()));
-    }
     for (id, node) in &topology.nodes {
         let running = nodes(world).find(|running| running.replicas.placement().this == *id);
         let Some(running) = running.filter(|_| !matches!(node.state, NodeState::Lost | NodeState::Leaving))
@@ -98,14 +95,16 @@ pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
         if group.change.is_some() || !agrees {
             return Some(format!(
                 "{id:?} is {group:?} in the topology, and {leader:?} in Raft"
-                topology.groups, topology.nodes, topology.sites
             ));
         }
         if id.0 != 0 && views.iter().any(|view| view.missing_blobs != Some(0)) {
             return Some(format!("a voter of {id:?} lacks bodies"));
         }
     }
-    // Last, because a split waits for all of the above.
+    // These come last, because they may only be waiting for one of the above.
+    if !topology.moves.is_empty() {
+        return Some(format!("{} slot moves did not end", topology.moves.len()));
+    }
     if !topology.layout.splits.is_empty() {
         return Some(format!("{} splits did not end", topology.layout.splits.len()));
     }

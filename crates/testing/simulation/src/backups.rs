@@ -14,8 +14,8 @@ use mailstore::ports::backup::{
     BackupFault, Backups, RestoreDestination, RestoreRequest, RestoreSelection, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, Mail};
-use mailstore::query::MessageParts;
-use mailstore::{BlobId, StoreError, Uid, UidSet};
+use mailstore::query::MailboxRef;
+use mailstore::{BlobId, ModSeq, StoreError, Uid, UidSet};
 use storage_node::{BackupOptions, BackupService};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -194,13 +194,16 @@ async fn dump(world: &World, address: &Address) -> Result<Dump, StoreError> {
     let tree = session.router.mailbox_tree(&session.caller).await?;
     let mut dump = Dump::new();
     for mailbox in tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref()) {
-        let all = UidSet::range(Uid::MIN, Uid::MAX);
-        for message in session.messages(mailbox.id, all, MessageParts::default()).await? {
-            let content = session.content(mailbox.id, message.record.uid).await?;
-            let mut flags = mailbox.named_flags(message.record.flags);
+        for message in session
+            .changes(MailboxRef::Id(mailbox.id), ModSeq::ZERO)
+            .await?
+            .changed
+        {
+            let content = session.content(mailbox.id, message.uid).await?;
+            let mut flags = mailbox.named_flags(message.flags);
             flags.keywords.sort_by_key(|keyword| keyword.as_str().to_owned());
             dump.insert(
-                (mailbox.name.clone(), message.record.uid),
+                (mailbox.name.clone(), message.uid),
                 (flags, content.as_deref().map(BlobId::of)),
             );
         }

@@ -2,7 +2,7 @@
 
 use cluster_tests::{Imap, Scratch, Server, mail};
 
-use super::{ALICE, catch_up, revert, run, start, subjects, take_snapshot};
+use super::{ALICE, catch_up, revert_and, run, start, subjects, take_snapshot};
 
 fn create(server: &Server, mailbox: &str, subject: &str) {
     let mut client = Imap::login(server.access());
@@ -31,12 +31,12 @@ fn renames_keep_mail_apart_and_no_namesake_exposes_it() {
     }
     share(&server, "Theirs");
     share(&server, "Only");
-    revert(&mut server, &snapshot);
-    for mailbox in ["Theirs", "Ours"] {
-        create(&server, mailbox, "present");
-    }
-    share(&server, "Ours");
-
+    revert_and(&mut server, &snapshot, &scratch, |server| {
+        for mailbox in ["Theirs", "Ours"] {
+            create(server, mailbox, "present");
+        }
+        share(server, "Ours");
+    });
     let output = catch_up(&server, 65);
     assert_eq!(output.matches(": conflict: ").count(), 1, "{output}");
     let found = [

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster_tests::{Imap, Scratch, Server, mail};
 
-use super::{catch_up, revert, start, take_snapshot};
+use super::{catch_up, revert_and, start, take_snapshot};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Action {
@@ -92,8 +92,9 @@ fn mail_merges_as_in_the_model() {
     drop(client);
     let snapshot = take_snapshot(&mut server);
     act(&server, 0);
-    revert(&mut server, &snapshot);
-    act(&server, 1);
+    revert_and(&mut server, &snapshot, &scratch, |server| {
+        act(server, 1);
+    });
     let output = catch_up(&server, 65);
     assert!(
         output.contains("conflict: 2 messages: filed in Abandoned"),

@@ -98,7 +98,12 @@ fn a_takeover_from_a_site_that_still_uses_the_backup_needs_force() {
         assert!(!ended.status.success(), "{ended}");
         ended.errors.contains("still uses the backup").then_some(())
     });
-    run(&cluster.nodes[1], "site takeover second --yes --force");
+    for command in crate::catch_up::page::commands("A site is lost") {
+        run(
+            &cluster.nodes[1],
+            &command.replace("south", "second --yes --force"),
+        );
+    }
     wait::until("the old site to stop", || {
         (!cluster.nodes[0].runs()).then_some(())
     });

@@ -10,16 +10,18 @@ use mailstore::ports::backup::{Backups, RestoreProgress};
 use serde_json::{Value, json};
 
 use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::cluster_service::Services;
 use crate::commands::restore::{interrupted, message_counts, value, write_total};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
 use crate::output::list::write_array;
 use crate::output::{Format, confirm};
+use crate::snapshot::known;
 
 const NOTHING_LEFT: &str = "Nothing is left to catch up.";
 const EFFECT: &str = "Nothing has changed yet. The catch-up applies the changes that only the backup has, and deletes no mail.";
 const EFFECT_OF_GIVING_UP: &str = "The accounts, mail and changes that are still missing will not return, and will expire from the backup. Mail \
-    for those accounts will bounce.";
+    for those accounts will bounce. Only a backup that has been unreachable since the recovery is still merged if it returns.";
 
 /// Arguments of `backup catch-up`.
 #[derive(Clone, Debug, Args)]
@@ -48,9 +50,10 @@ struct Summary {
 pub(super) async fn run(
     arguments: &CatchUpArguments,
     format: Format,
-    service: &dyn Backups,
+    services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let service = services.backups;
     if arguments.give_up {
         arguments
             .consent
@@ -58,7 +61,10 @@ pub(super) async fn run(
         service.backup_give_up().await?;
         return confirm(format, console, "Mail for unknown addresses is refused again.");
     }
-    if !arguments.dry_run && !arguments.consent.yes {
+    // There is nothing to agree to if the cluster catches up anyway.
+    let state = known(services.cluster).await?.backup.clone();
+    let is_automatic = state.job.is_enabled() && !state.has_yielded;
+    if !arguments.dry_run && !arguments.consent.yes && !is_automatic {
         // JSON output is one document, so it has no plan.
         let shows_plan = format == Format::Table;
         if shows_plan && pass(true, format, service, console).await?.lines.is_empty() {

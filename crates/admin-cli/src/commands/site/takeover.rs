@@ -127,12 +127,18 @@ async fn conclude(
     } else {
         "the accounts that have survived"
     };
-    let catches_up =
-        !served.backup.forks.is_empty() && served.backup.is_compared() && is_whole && !arguments.dry_run;
-    let backup = match served.backup.may_lack_accounts() {
-        true if catches_up => " Catching up from the backup; `facteur backup catch-up` resumes that.",
-        true => " The backup may have later changes; get them back with `facteur backup catch-up`.",
-        false => "",
+    let state = &served.backup;
+    // The job may have finished already, and its report is still to be shown.
+    let is_behind = !state.forks.is_empty() || state.job.begun > state.job.seen;
+    let catches_up = is_behind && state.is_compared() && is_whole && !arguments.dry_run;
+    let backup = match (catches_up, state.job.is_enabled()) {
+        (true, true) => " Catching up from the backup; Ctrl-C stops only the display.",
+        (true, false) => " Catching up from the backup; `facteur backup catch-up` resumes that.",
+        _ if !state.may_lack_accounts() => "",
+        (false, true) => {
+            " The backup may have later changes; the cluster merges them once it can. See `facteur doctor`."
+        }
+        (false, false) => " The backup may have later changes; get them back with `facteur backup catch-up`.",
     };
     let next = diagnosis::describe_salvage(&served)
         .map(|next| format!(" {next}"))

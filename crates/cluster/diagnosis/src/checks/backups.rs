@@ -9,10 +9,12 @@ use crate::fix::Fix;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 
-const CLAIM_ADVICE: &str = "If this cluster is the copy, stop it, or leave it as it is: the command would take the backup and the bucket from the \
-    original, and stop that if this one was recovered from it. If it was reverted to a snapshot, stop it and run `facteur recover`, which gets \
-    the later mail back. Only if it is the original, make it the writer.";
+const IF_NOT_REVERTED: &str = "If this cluster is only a copy, stop it or leave it as it is. If the other one is, `facteur backup claim` discards \
+    what that has saved.";
 const DEFERRED: &str = "mail to unknown addresses is deferred";
+const CATCH_UP: &str = "facteur backup catch-up";
+const FOLLOW: &str = "Wait, or follow its progress.";
+const LIST_FAILURES: &str = "List the failures, and remove their causes. The cluster keeps trying.";
 const GIVE_UP: &str = "`facteur backup catch-up --give-up` does without what is missing.";
 
 /// A problem that storage nodes report about their backups.
@@ -67,8 +69,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
                 )
             }
             false if cluster.state.topology.backup.has_yielded => (
-                "backups have stopped, because a copy of this cluster uses them",
-                Fix::new(CLAIM_ADVICE, "facteur backup claim"),
+                "backups have stopped and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
+                after_yielding(cluster),
             ),
             false => ("backups do not work", test_destination(cluster, found.first)),
         };
@@ -106,14 +108,45 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
             .values()
             .flat_map(|forks| forks.values())
             .any(|fork| fork.point().is_some());
-        let text = format!(
-            "{DEFERRED}, because the backup {} changes that this cluster lacks",
-            if is_behind { "has" } else { "may have" }
-        );
-        let advice = format!("Get them back once the backup destination works. {GIVE_UP}");
-        Problem::new(Check::Backups, &text, Fix::new(advice, "facteur backup catch-up"))
+        let (text, advice) = match &state.awaited.addresses {
+            Some(missing) if missing.is_empty() => ("the catch-up is done, but its result is not in the backup yet".to_owned(), FOLLOW.to_owned()),
+            Some(missing) => (format!("the catch-up has failed for {} of the addresses and aliases; mail to the missing ones is deferred", missing.len()), format!("{LIST_FAILURES} {GIVE_UP}")),
+            None => {
+                let has = if is_behind { "has" } else { "may have" };
+                let advice = if !state.job.is_enabled() || state.has_yielded {
+                    format!("Get them back once the backup destination works. {GIVE_UP}")
+                } else if state.job.has_failed {
+                    format!("{LIST_FAILURES} {GIVE_UP}")
+                } else if state.job.begun > state.job.ended {
+                    format!("The cluster is merging them. {FOLLOW}")
+                } else {
+                    format!("The cluster merges them as soon as it can write to the backup. {GIVE_UP}")
+                };
+                (format!("{DEFERRED}, because the backup {has} changes that this cluster lacks"), advice)
+            }
+        };
+        Problem::new(Check::Backups, &text, Fix::new(advice, CATCH_UP))
     });
-    restores.chain(catch_up).collect()
+    let conflicts = (state.job.conflicts > 0).then(|| {
+        let fix = Fix::new(
+            "List them, keep the output, and decide each. They are listed only once.",
+            CATCH_UP,
+        );
+        Problem::new(
+            Check::Backups,
+            "the catch-up has left conflicts that nobody has seen",
+            fix,
+        )
+    });
+    restores.chain(catch_up).chain(conflicts).collect()
+}
+
+fn after_yielding(cluster: &Diagnosis) -> Fix {
+    let Fix { advice, command, .. } = crate::remedy(&cluster.state.topology, |_| true);
+    Fix::new(
+        format!("If this cluster was reverted to a snapshot, {advice} {IF_NOT_REVERTED}"),
+        command,
+    )
 }
 
 fn test_destination(cluster: &Diagnosis, node: NodeId) -> Fix {

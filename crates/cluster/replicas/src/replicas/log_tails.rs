@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use mailstore::log_tail::{Fingerprint, LogTail, Logged};
 use mailstore::{GroupId, Takeover};
 use prost::Message;
-use topology::{BackupStep, Command, FeatureLevel, Fork};
+use topology::{BackupStep, CatchUpStep, Command, FeatureLevel, Fork};
 
 use super::checksummed_file::ChecksummedFile;
 use super::{Replicas, StartError, TOPOLOGY};
@@ -185,11 +185,12 @@ impl Replicas {
         Ok(takeover)
     }
 
-    /// Ends a recovery, so that the node can start. Its groups have yet to be compared with the backup.
+    /// Ends a recovery, so that the node can start. If it `catches_up`, its groups have yet to be compared with the backup; otherwise the
+    /// later changes there are discarded.
     ///
     /// # Errors
     /// As [`force_single_voter`](Self::force_single_voter).
-    pub async fn finish_recovery(&self, is_forced: bool) -> Result<(), StartError> {
+    pub async fn finish_recovery(&self, is_forced: bool, catches_up: bool) -> Result<(), StartError> {
         // This adds the groups that the recovery has created.
         let takeover = self.keep_recovered_tails().await?;
         if self
@@ -200,8 +201,21 @@ impl Replicas {
         {
             let fork = Fork::Uncompared(self.placement().this);
             let forks = self.mail_groups_here().into_iter().map(|group| (group, fork));
-            self.commit_recovered(BackupStep::Abandon(takeover, forks.collect()))
-                .await?;
+            let step = if catches_up {
+                BackupStep::Abandon(takeover, forks.collect())
+            } else {
+                BackupStep::Finish(takeover)
+            };
+            self.commit_recovered(step).await?;
+            if self
+                .inner
+                .known
+                .get()
+                .is_some_and(|known| known.feature_level >= FeatureLevel::RECOVERY)
+            {
+                self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable))
+                    .await?;
+            }
             if !is_forced {
                 self.commit_recovered(BackupStep::MarkUnforced).await?;
             }

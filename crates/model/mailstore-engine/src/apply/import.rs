@@ -211,8 +211,16 @@ fn store(work: &mut Workspace<'_>, id: MailboxId, new: &[(Uid, &ImportedMessage)
             let (flags, left_out) = keywords::bits_lossy(work, id, &message.message.flags)?;
             dropped += left_out;
             let saved = message.saved;
+            let joined_thread = message.joined_thread;
             let message = Incoming::new(&message.message, flags);
-            incoming.push((*uid, Incoming { saved, ..message }));
+            incoming.push((
+                *uid,
+                Incoming {
+                    saved,
+                    joined_thread,
+                    ..message
+                },
+            ));
         }
         let modseq = work.next_modseq()?;
         work.add_with_uids(id, incoming.into_iter(), modseq)?;

@@ -218,6 +218,7 @@ fn import_commands() -> [Command; 3] {
         uid: Some(uid),
         saved: Some(Timestamp(1)),
         uidl: Uidl::parse("7.3"),
+        joined_thread: None,
     };
     let messages = vec![message];
     let flags = vec![(uid, flags())];

@@ -58,7 +58,7 @@ messages! {
     ImportedMailbox => ImportedMailbox {
         name, special_use, subscribed, uid_validity, uid_next, highest_modseq,
     };
-    ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl as Optional };
+    ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl as Optional, joined_thread };
     Script => ImportedScript { name, content };
     ImportReply => Imported {
         mailbox, uid_validity, preserves_uids => keeps_numbers, uid_next, imported as Required,

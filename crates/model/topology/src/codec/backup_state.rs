@@ -1,12 +1,15 @@
 //! The encoding of the cluster's relation to its backup.
 
 use bytes::Bytes;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 use mailstore::{ClusterId, GroupId, NodeId, Takeover};
 
 use super::proto::backup_step::Step;
 use super::{DecodeError, proto};
 use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks};
+use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
 
 const INVALID: DecodeError = DecodeError::Field("backup state");
 
@@ -23,6 +26,8 @@ pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
         settled: state.settled.0,
         has_yielded: state.has_yielded,
         is_unforced: state.is_unforced,
+        job: (state.job != CatchUpJob::default()).then(|| write_job(state.job)),
+        awaited: (state.awaited != Awaited::default()).then(|| write_awaited(&state.awaited)),
     })
 }
 
@@ -38,6 +43,8 @@ pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError
         settled: Takeover(wire.settled),
         has_yielded: wire.has_yielded,
         is_unforced: wire.is_unforced,
+        job: wire.job.map(read_job).unwrap_or_default(),
+        awaited: wire.awaited.as_ref().map(read_awaited).unwrap_or_default(),
     })
 }
 
@@ -58,6 +65,27 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
         BackupStep::MarkUnforced => Step::MarkUnforced(true),
         BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
         BackupStep::Claim(claim) => Step::Claim(claim.0),
+        BackupStep::CatchUp(step) => match step.clone() {
+            CatchUpStep::Enable => Step::EnableJob(true),
+            CatchUpStep::Request(pass) => Step::RequestPass(pass),
+            CatchUpStep::Begin(pass) => Step::BeginPass(pass),
+            CatchUpStep::End {
+                pass,
+                has_failed,
+                conflicts,
+            } => Step::EndPass(proto::CatchUpJob {
+                ended: pass,
+                has_failed,
+                conflicts,
+                ..Default::default()
+            }),
+            CatchUpStep::See(pass) => Step::SeePass(pass),
+            CatchUpStep::AwaitDomains(domains) => Step::AwaitDomains(write_awaited(&Awaited {
+                addresses: None,
+                domains,
+            })),
+            CatchUpStep::Narrow(awaited) => Step::Narrow(write_awaited(&awaited)),
+        },
     };
     proto::BackupStep { step: Some(step) }
 }
@@ -76,7 +104,72 @@ pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeErr
         Step::MarkUnforced(_) => BackupStep::MarkUnforced,
         Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),
         Step::Claim(claim) => BackupStep::Claim(Timestamp(claim)),
+        Step::EnableJob(_) => BackupStep::CatchUp(CatchUpStep::Enable),
+        Step::RequestPass(pass) => BackupStep::CatchUp(CatchUpStep::Request(pass)),
+        Step::BeginPass(pass) => BackupStep::CatchUp(CatchUpStep::Begin(pass)),
+        Step::EndPass(job) => BackupStep::CatchUp(CatchUpStep::End {
+            pass: job.ended,
+            has_failed: job.has_failed,
+            conflicts: job.conflicts,
+        }),
+        Step::SeePass(pass) => BackupStep::CatchUp(CatchUpStep::See(pass)),
+        Step::AwaitDomains(awaited) => {
+            BackupStep::CatchUp(CatchUpStep::AwaitDomains(read_awaited(&awaited).domains))
+        }
+        Step::Narrow(awaited) => BackupStep::CatchUp(CatchUpStep::Narrow(read_awaited(&awaited))),
     })
+}
+
+fn write_job(job: CatchUpJob) -> proto::CatchUpJob {
+    proto::CatchUpJob {
+        begun: job.begun,
+        ended: job.ended,
+        requested: job.requested,
+        seen: job.seen,
+        has_failed: job.has_failed,
+        conflicts: job.conflicts,
+    }
+}
+
+fn read_job(wire: proto::CatchUpJob) -> CatchUpJob {
+    CatchUpJob {
+        begun: wire.begun,
+        ended: wire.ended,
+        requested: wire.requested,
+        seen: wire.seen,
+        has_failed: wire.has_failed,
+        conflicts: wire.conflicts,
+    }
+}
+
+fn write_awaited(awaited: &Awaited) -> proto::Awaited {
+    proto::Awaited {
+        lists_addresses: awaited.addresses.is_some(),
+        addresses: awaited
+            .addresses
+            .iter()
+            .flatten()
+            .map(|address| address.as_str().to_owned())
+            .collect(),
+        domains: awaited
+            .domains
+            .iter()
+            .map(|name| name.as_str().to_owned())
+            .collect(),
+    }
+}
+
+/// A name that cannot be parsed is one that no lookup asks for, and must not make the topology unreadable.
+fn read_awaited(wire: &proto::Awaited) -> Awaited {
+    let addresses = wire.addresses.iter().filter_map(|text| Address::parse(text));
+    Awaited {
+        addresses: wire.lists_addresses.then(|| addresses.collect()),
+        domains: wire
+            .domains
+            .iter()
+            .filter_map(|text| DomainName::parse(text))
+            .collect(),
+    }
 }
 
 fn write_forks(takeover: Takeover, forks: &Forks) -> proto::Forks {

@@ -178,6 +178,7 @@ async fn session_ends_when_lower_uids_are_imported() {
             uid: Uid::new(5),
             saved: None,
             uidl: None,
+            joined_thread: None,
         }],
     });
     let refused = peer.command("n", "SEARCH ALL").await;

@@ -79,6 +79,7 @@ impl Server {
                 uid: Uid::new(uid),
                 saved: None,
                 uidl: Uidl::parse(name).map(|uidl| uidl.at(position)),
+                joined_thread: None,
             }],
         };
         let imported = self.store.apply(self.account, None, Command::Import(command));

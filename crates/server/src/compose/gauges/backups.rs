@@ -55,7 +55,9 @@ pub fn observe_missing_accounts(meter: &Meter, known: TopologyCache) {
     meter
         .u64_observable_gauge("facteur_backup_catch_up_pending")
         .with_callback(move |observer| {
-            let is_pending = known.get().is_some_and(|known| known.backup.may_lack_accounts());
+            let is_pending = known
+                .get()
+                .is_some_and(|known| known.backup.may_lack_accounts() || known.backup.job.conflicts > 0);
             observer.observe(is_pending.into(), &[]);
         })
         .build();

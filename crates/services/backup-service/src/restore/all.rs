@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use account_store::tables;
-use backup::{AccountState, Damage, GroupState};
+use backup::{AccountState, Damage, GroupState, RecordedForks};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
@@ -23,7 +23,7 @@ use super::secured::{SECURED_NOTE, UNCHECKED_NOTE, repeat_securing};
 use super::spread::Spread;
 use super::successor::{Successors, is_served};
 use super::target::Target;
-use super::{Outlook, Restorer, STILL_DEFERRING, Saved};
+use super::{Outlook, Restorer, Saved};
 use crate::error::store_error;
 use crate::identity::{continues, only_shares_id};
 
@@ -75,9 +75,8 @@ impl Restorer {
     pub(super) async fn restore_missing(&self, outlook: &Outlook) -> Result<(), StoreError> {
         let backups = &self.service.backups;
         let cluster = self.repository.cluster();
-        let defers_mail = backups.can_record() && !self.request.is_dry_run;
         let was_deferring = backups.agent()?.state(|state| state.restores.contains(&cluster));
-        if defers_mail {
+        if self.defers_mail() {
             backups.record(BackupStep::BeginRestore(cluster)).await?;
         }
         let last_group = self.service.last_group(&self.repository);
@@ -92,6 +91,8 @@ impl Restorer {
         for damage in of_groups.chain(unrecorded.values().flatten()) {
             unattributed.fail(damage.to_string());
         }
+        let forks = self.forks_to_adopt(&mut unattributed).await?;
+        self.await_domains(&coverage.groups, &forks).await?;
         let domains = self.saved_domains(&coverage.groups).await?;
         let inventory = RestoreInventory {
             domains: domains.iter().map(|domain| domain.name.clone()).collect(),
@@ -119,22 +120,40 @@ impl Restorer {
             true => found.has_uncreated || spread.report.lock().has_failures(),
             false => was_deferring || (!self.is_own && spread.report.lock().has_failures()),
         };
-        if defers_mail && may_lack_accounts {
-            spread.report.lock().fail(STILL_DEFERRING.to_owned());
-        } else if defers_mail {
-            backups.record(BackupStep::FinishRestore(cluster)).await?;
+        if may_lack_accounts {
+            self.await_domains(&coverage.groups, &forks).await?;
         }
         outlook.begin(RestoreStage::Mail, found.missing_accounts, found.messages);
+        Box::pin(self.restore_mail(spread, forks, may_lack_accounts)).await
+    }
+
+    /// Fills the accounts, and then merges the histories that their cluster had left open.
+    async fn restore_mail(
+        &self,
+        spread: Spread<'_>,
+        forks: RecordedForks,
+        mut may_lack_accounts: bool,
+    ) -> Result<(), StoreError> {
+        let has_forks = !forks.open.is_empty();
+        if !has_forks {
+            self.settle_deferral(may_lack_accounts, &spread.report).await?;
+        }
         spread.run(RestoreStage::Mail).await?;
-        let (mut unattributed, found) = (spread.report.into_inner(), spread.inventory.into_inner());
-        if !found.has_accounts && !unattributed.has_failures() {
+        let mut report = spread.report;
+        if has_forks && !self.request.is_dry_run {
+            may_lack_accounts |= !self.adopt(forks, report.get_mut()).await?;
+            self.settle_deferral(may_lack_accounts, &report).await?;
+        }
+        let mut report = report.into_inner();
+        let found = spread.inventory.into_inner();
+        if !found.has_accounts && !has_forks && !report.has_failures() {
             return Err(Rejection::NoSuchAccount.into());
         }
-        self.note_missing_tokens(found.tokens, &mut unattributed)?;
-        match unattributed.has_failures() || unattributed.has_notes() {
-            true => unattributed.finish(None).await,
-            false => Ok(()),
+        self.note_missing_tokens(found.tokens, &mut report)?;
+        if report.has_failures() || report.has_notes() {
+            report.finish(None).await?;
         }
+        Ok(())
     }
 
     /// Returns the domains that have settings.

@@ -20,8 +20,9 @@ use topology::FeatureLevel;
 
 use super::counterparts::Counterparts;
 use super::lease::LEASE_KEY;
-use super::parts::{LAST_LOGIN, Part, SECURED, parts_of};
-use super::secured::{LEFT_OUT, is_secured_since, outlives_password};
+use super::parts::{Part, parts_of};
+use super::secured::{LEFT_OUT, is_secured_since};
+use super::setting::Setting;
 use super::target::Target;
 use super::{Restorer, Saved};
 use crate::show::own_mailboxes;
@@ -62,7 +63,7 @@ impl Restorer {
         for (what, part) in parts_of(rows, target.id, is_copy, &Counterparts::new())? {
             let is_present = matches!(&part, Part::Commands(commands) if commands.iter().all(is_restored));
             if !is_present && !matches!(part, Part::Initial(_)) {
-                self.add_part(target, &what, part).await?;
+                self.add_part(target, &what.to_string(), part).await?;
             }
         }
         if is_copy {
@@ -121,13 +122,13 @@ impl Restorer {
             .as_ref()
             .map(|base| by_name(base, &target.counterparts));
         let mut base = base.transpose()?;
-        let is_secured = is_secured_since(&saved.state.rows, &target.rows)?;
+        let is_secured = is_secured_since(&saved.state.rows, target)?;
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
             let (current, restored) = (here.get(&what), base.as_mut().map(|base| base.remove(&what)));
             if current == Some(&part) {
                 continue;
             }
-            if is_secured && outlives_password(&part) {
+            if is_secured && what.outlives_password(&part) {
                 target.note(&format!("{what}: {LEFT_OUT}"));
                 continue;
             }
@@ -135,13 +136,13 @@ impl Restorer {
                 .as_ref()
                 .is_some_and(|restored| restored.as_ref() == current);
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
-            // An alias that the first restore could not add looks the same as one that was removed here.
+            // An alias that the first restore could not add looks the same as one that was removed here. Of two times, the later wins.
             if is_untouched
-                || [LAST_LOGIN, SECURED].contains(&what.as_str())
+                || matches!(what, Setting::LastLogin | Setting::Secured)
                 || matches!(part, Part::Alias(_))
                 || (is_missing_grant && self.has_new_grantee(&part).await?)
             {
-                self.add_part(target, &what, part).await?;
+                self.add_part(target, &what.to_string(), part).await?;
             } else if is_missing_grant || restored.flatten() != Some(part) {
                 target.fail(format!(
                     "{what}: differs from the backup and is left alone, since it may have been changed here"

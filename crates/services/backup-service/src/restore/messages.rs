@@ -6,18 +6,19 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::FlagOperation;
-use mailstore::import::{ImportReply, ImportedMailbox};
+use mailstore::import::ImportedMailbox;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::{MessageRecord, MessageState};
 use mailstore::name::MailboxName;
 use mailstore::ports::backup::RestoreDestination;
-use mailstore::ports::{AccountSelector, Import, MessageWithContent, in_batches};
+use mailstore::ports::{AccountSelector, Import, MessageWithContent};
 use mailstore::query::MailboxRef;
 use mailstore::{BlobId, MailboxId, ModSeq, ReachedLimit, Rejection, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::batch::Outcome;
 use super::counters::numbers;
 use super::present::Present;
 use super::target::{Target, uid_list};
@@ -40,24 +41,16 @@ pub(super) type Messages = Vec<(MessageRecord, MessageState)>;
 
 /// Messages to restore into one mailbox.
 struct Transfer<'a> {
-    /// The name of the saved mailbox.
-    name: &'a MailboxName,
+    /// The saved mailbox.
+    mailbox: &'a Mailbox,
     /// `None` in a dry run, and if the mailbox is created with its first message.
     into: Option<MailboxId>,
     /// The mailbox to create then.
     new: Option<ImportedMailbox>,
     messages: Messages,
     batches_at_once: usize,
-}
-
-/// The result of a batch. UIDs are those in the backup.
-#[derive(Default)]
-struct Outcome {
-    stored: u64,
-    present: usize,
-    lost: Vec<(Uid, BlobId)>,
-    refused: Vec<(Uid, Rejection)>,
-    keywords_dropped: u32,
+    /// Whether they keep their EMAILIDs, UIDLs and threads. Beside their originals they must not, or JMAP would delete both at once.
+    keeps_identities: bool,
 }
 
 impl Restorer {
@@ -83,20 +76,19 @@ impl Restorer {
         let (all, before) = (messages.len(), restored_before(target, begun.as_ref())?);
         messages.retain(|(record, _)| !before.contains(record.uid));
         target.count_present(all - messages.len());
-        let uidls = read::uidls(&saved.state.rows, mailbox.id, &uids_of(&messages))?;
         let numbered = |message: &(MessageRecord, MessageState), content| {
             Some(MessageWithContent {
                 uid: Some(message.0.uid),
-                uidl: uidls.get(&message.0.uid).cloned(),
                 ..unnumbered(message, &mailbox, content)
             })
         };
         let transfer = Transfer {
-            name: &mailbox.name,
+            mailbox: &mailbox,
             into,
             new: None,
             messages,
             batches_at_once: BATCHES_AT_ONCE,
+            keeps_identities: true,
         };
         self.restore_messages(target, saved, transfer, numbered).await?;
         self.import_mailbox(&target.selector(), finished).await.map(drop)
@@ -188,46 +180,45 @@ impl Restorer {
             (!is_present).then(|| unnumbered(message, &mailbox, content))
         };
         let transfer = Transfer {
-            name: &mailbox.name,
+            mailbox: &mailbox,
             into,
             new: Some(new),
             messages,
             // New UIDs follow the order in which messages arrive.
             batches_at_once: 1,
+            keeps_identities: is_completing,
         };
         self.restore_messages(target, saved, transfer, unnumbered).await
     }
 
-    /// Adds the messages of a saved mailbox that are not `present` to the mailbox `into`, or else to one with the saved name.
+    /// Adds those messages of a saved mailbox that are not `present` to its counterpart, with their identities.
     pub(super) async fn add_absent(
         &self,
         target: &mut Target,
         saved: Saved<'_>,
-        (wanted, into): (WantedMailbox, Option<MailboxId>),
+        mailbox: &Mailbox,
+        messages: Messages,
         present: &Mutex<Present>,
     ) -> Result<(), StoreError> {
-        let WantedMailbox {
-            mailbox,
-            is_subscribed,
-            mut messages,
-        } = wanted;
-        let all = messages.len();
-        messages.retain(|(record, _)| !present.lock().take_named(record));
-        target.step.present += (all - messages.len()) as u64;
-        if self.request.is_dry_run {
+        if self.request.is_dry_run || messages.is_empty() {
             target.step.messages += messages.len() as u64;
             return Ok(());
         }
         target.step.waiting += messages.len() as u64;
+        let into = target
+            .counterparts
+            .get(&mailbox.id)
+            .ok_or(Rejection::NoSuchMailbox)?;
         let transfer = Transfer {
-            name: &mailbox.name,
-            into,
-            new: Some(like(&mailbox, is_subscribed)),
+            mailbox,
+            into: Some(into.id),
+            new: None,
             messages,
             batches_at_once: 1,
+            keeps_identities: true,
         };
         let absent = |message: &(MessageRecord, MessageState), content: Bytes| {
-            (!present.lock().take_same(&content)).then(|| unnumbered(message, &mailbox, content))
+            (!present.lock().take_same(&content)).then(|| unnumbered(message, mailbox, content))
         };
         self.restore_messages(target, saved, transfer, absent).await
     }
@@ -288,6 +279,12 @@ impl Restorer {
     ) -> Result<(), StoreError> {
         let (account, with_content) = (&target.selector(), &with_content);
         let (into, new, waits) = (transfer.into, &transfer.new, &Notify::new());
+        let uidls = &read::uidls(
+            &saved.state.rows,
+            transfer.mailbox.id,
+            &uids_of(&transfer.messages),
+        )?;
+        let keeps_identities = transfer.keeps_identities;
         let restored = batches(transfer.messages).into_iter().map(|batch| async move {
             let bodies = bodies_of((&saved.state.rows, saved.group), &batch).await?;
             let (mut outcome, mut whole) = (Outcome::default(), Vec::new());
@@ -295,7 +292,9 @@ impl Restorer {
                 match body.map(|body| with_content(message, body)) {
                     None => outcome.lost.push((message.0.uid, message.0.blob)),
                     Some(None) => outcome.present += 1,
-                    Some(Some(content)) => whole.push((message.0.uid, content)),
+                    Some(Some(content)) => {
+                        whole.push(self.prepare(&message.0, content, keeps_identities.then_some(uidls)))
+                    }
                 }
             }
             let into = match new.clone().filter(|_| into.is_none() && !whole.is_empty()) {
@@ -303,7 +302,7 @@ impl Restorer {
                 None => into,
             };
             match into {
-                Some(into) => self.store((account, into), whole, &mut outcome, waits).await?,
+                Some(into) => self.store(account, into, whole, &mut outcome, waits).await?,
                 None => outcome.stored = whole.len() as u64,
             }
             Ok::<_, StoreError>(outcome)
@@ -334,69 +333,7 @@ impl Restorer {
             all.keywords_dropped += outcome.keywords_dropped;
             target.report_progress().await?;
         }
-        report(target, saved, transfer.name, all).await
-    }
-
-    /// Imports messages as soon as the disks have room.
-    async fn import(
-        &self,
-        (account, mailbox): (&AccountSelector, MailboxId),
-        messages: &[MessageWithContent],
-        waits: &Notify,
-    ) -> Result<ImportReply, StoreError> {
-        loop {
-            match self
-                .service
-                .router
-                .import_messages(account, mailbox, messages.to_vec())
-                .await
-            {
-                // The call has waited, and has stored nothing.
-                Err(StoreError::Limit(ReachedLimit::Offloading)) => waits.notify_one(),
-                reply => return reply,
-            }
-        }
-    }
-
-    /// Stores messages. If a batch is rejected, its messages are tried one by one.
-    async fn store(
-        &self,
-        (account, mailbox): (&AccountSelector, MailboxId),
-        messages: Vec<(Uid, MessageWithContent)>,
-        outcome: &mut Outcome,
-        waits: &Notify,
-    ) -> Result<(), StoreError> {
-        let (uids, messages): (Vec<Uid>, Vec<_>) = messages.into_iter().unzip();
-        // A message without a UID would be stored twice by a retry, so each call must then be a single change.
-        let batches = match messages.iter().all(|message| message.uid.is_some()) {
-            true => vec![messages],
-            false => in_batches(messages),
-        };
-        let mut uids = uids.into_iter();
-        for batch in batches.into_iter().filter(|batch| !batch.is_empty()) {
-            let uids: Vec<Uid> = uids.by_ref().take(batch.len()).collect();
-            match self.import((account, mailbox), &batch, waits).await {
-                Ok(reply) => outcome.add_stored(batch.len(), reply.keywords_dropped),
-                Err(StoreError::Rejected(rejection)) if rejection != Rejection::OutcomeUnknown => {
-                    for (uid, message) in uids.into_iter().zip(batch) {
-                        match self.import((account, mailbox), &[message], waits).await {
-                            Ok(reply) => outcome.add_stored(1, reply.keywords_dropped),
-                            Err(StoreError::Rejected(rejection)) => outcome.refused.push((uid, rejection)),
-                            Err(error) => return Err(error),
-                        }
-                    }
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Outcome {
-    fn add_stored(&mut self, messages: usize, keywords_dropped: u32) {
-        self.stored += messages as u64;
-        self.keywords_dropped += keywords_dropped;
+        report(target, saved, &transfer.mailbox.name, all).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! An account's data other than messages, as named parts that can be compared and restored individually.
+//! An account's data other than messages, as parts that can be compared and restored individually.
 
 use std::time::Duration;
 
@@ -26,17 +26,10 @@ use mailstore_engine::rows::MemoryRows;
 use mailstore_engine::{apply, read};
 
 use super::counterparts::Counterparts;
+use super::setting::Setting;
 
 /// Freeze duration for an account that is cut over in the next step.
 const FREEZE_DURATION: Duration = Duration::from_mins(10);
-/// The part that every login changes. The later time wins, so it never conflicts.
-pub(super) const LAST_LOGIN: &str = "last login";
-/// The later time wins here too.
-pub(super) const SECURED: &str = "time of securing";
-pub(super) const PASSWORD: &str = "password";
-pub(super) const TEMPORARY_PASSWORD: &str = "temporary password";
-pub(super) const LOGIN_RULES: &str = "login rules";
-pub(super) const CUSTOMER_PROTOCOLS: &str = "protocols of the customer";
 
 /// One part of an account, in the form in which it is restored.
 #[derive(Clone, PartialEq, Eq)]
@@ -49,8 +42,17 @@ pub(super) enum Part {
     Grant(ImportedGrant),
 }
 
-/// Parts by a description that identifies them, in the order in which they can be restored.
-pub(super) type Parts = Vec<(String, Part)>;
+impl Part {
+    pub(super) fn commands(&self) -> &[Command] {
+        match self {
+            Self::Commands(commands) => commands,
+            Self::Initial(_) | Self::Alias(_) | Self::Annotation(_) | Self::Grant(_) => &[],
+        }
+    }
+}
+
+/// Parts in the order in which they can be restored.
+pub(super) type Parts = Vec<(Setting, Part)>;
 
 /// Returns the parts of an account as changes to `target`. A copy gets no aliases, is not shared and runs no script. Rights and
 /// annotations of a mailbox that has a counterpart apply to the counterpart.
@@ -60,23 +62,22 @@ pub(super) fn parts_of(
     is_copy: bool,
     counterparts: &Counterparts,
 ) -> Result<Parts, StoreError> {
-    let info = tables::account_info(rows)?;
-    // Unlike the one in `info`, it has its credentials.
+    // Unlike the one in `AccountInfo`, it has its credentials.
     let account = tables::account(rows)?;
     let initial = [
         (
-            PASSWORD,
+            Setting::Password,
             AccountCommand::SetCredentials(account.credentials.clone()),
         ),
-        ("quota", AccountCommand::SetLimits(account.limits)),
+        (Setting::Quota, AccountCommand::SetLimits(account.limits)),
         (
-            LOGIN_RULES,
+            Setting::LoginRules,
             AccountCommand::ChangeLogin(LoginChange::SetRules(read::login_rules(rows)?)),
         ),
     ];
-    let mut parts = Parts::from(initial.map(|(what, command)| (what.to_owned(), Part::Initial(command))));
+    let mut parts = Parts::from(initial.map(|(what, command)| (what, Part::Initial(command))));
     for known in read::app_passwords(rows)? {
-        let what = format!("app password {}", known.name.as_str());
+        let what = Setting::AppPassword(known.name.as_str().to_owned());
         let add = LoginChange::AddAppPassword(NewAppPassword {
             name: known.name,
             protocols: known.protocols,
@@ -102,7 +103,7 @@ pub(super) fn parts_of(
     }
     if let Some(time) = read::safeguards(rows)?.secured {
         let restore = AccountCommand::Support(SupportCommand::RestoreSecured(time));
-        parts.push(change(SECURED.to_owned(), Command::Account(restore)));
+        parts.push(change(Setting::Secured, Command::Account(restore)));
     }
     let withheld = read::scripts(rows)?.withheld;
     add_extras(extras, |name| is_copy || withheld.contains(name), &mut parts);
@@ -110,14 +111,15 @@ pub(super) fn parts_of(
         parts.retain(|(_, part)| !matches!(part, Part::Grant(_)));
     } else {
         parts.extend(
-            info.aliases
+            tables::account_info(rows)?
+                .aliases
                 .into_iter()
-                .map(|alias| (format!("alias {alias}"), Part::Alias(alias))),
+                .map(|alias| (Setting::Alias(alias.clone()), Part::Alias(alias))),
         );
         parts.extend(
             account
                 .backend
-                .map(|backend| ("home".to_owned(), Part::Commands(steps_to(&backend)))),
+                .map(|backend| (Setting::Home, Part::Commands(steps_to(&backend)))),
         );
     }
     add_settings(&tables::account_info(rows)?, is_copy, &mut parts);
@@ -129,35 +131,52 @@ fn add_restrictions(rows: &MemoryRows, parts: &mut Parts) -> Result<(), StoreErr
     let account = tables::account(rows)?;
     if let limit @ Some(_) = read::safeguards(rows)?.recipients_per_hour {
         let set = AccountCommand::Support(SupportCommand::SetSendingLimit(limit));
-        parts.push(change("sending limit".to_owned(), Command::Account(set)));
+        parts.push(change(Setting::SendingLimit, Command::Account(set)));
     }
     if is_suspended_itself(rows)? {
         let suspend = match account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
             true => AccountCommand::Border(BorderCommand::SetSuspended(true)),
             false => AccountCommand::SetSuspended(true),
         };
-        parts.push(change("suspension".to_owned(), Command::Account(suspend)));
+        parts.push(change(Setting::Suspension, Command::Account(suspend)));
     }
     if account.marks.has(AccountMarks::TEMPORARY_PASSWORD) {
         let mark = AccountCommand::Border(BorderCommand::SetPassword {
             credentials: account.credentials,
             is_temporary: true,
         });
-        parts.push(change(TEMPORARY_PASSWORD.to_owned(), Command::Account(mark)));
+        parts.push(change(Setting::TemporaryPassword, Command::Account(mark)));
     }
     Ok(())
 }
 
 /// Adds what its owner and its customer have set. A copy passes no mail on, so that of a team address is a plain account.
 fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
-    let mut add = |what: &str, command| parts.push(change(what.to_owned(), Command::Account(command)));
-    if let Some(time) = info.last_login {
+    // Every field is named, so that a new one has to become a setting or be left out on purpose.
+    let AccountInfo {
+        account,
+        last_login,
+        is_from_source,
+        forwarding,
+        // Other parts have these.
+        aliases: _,
+        login_rules: _,
+        app_passwords: _,
+        // These follow from the mailboxes, the domain or the identity source.
+        mailboxes: _,
+        source_key: _,
+        domain_policy: _,
+        is_suspended_by_domain: _,
+        unsettled_address: _,
+    } = info;
+    let mut add = |what, command| parts.push(change(what, Command::Account(command)));
+    if let Some(time) = *last_login {
         add(
-            LAST_LOGIN,
+            Setting::LastLogin,
             AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)),
         );
     }
-    let off = info.account.marks.protocols_of_customer();
+    let off = account.marks.protocols_of_customer();
     if off != Protocols::NONE {
         // The login rules have them off, as if the site had done that.
         let steps =
@@ -168,12 +187,12 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
                     is_by_customer,
                 }))
             });
-        parts.push((CUSTOMER_PROTOCOLS.to_owned(), Part::Commands(steps.into())));
+        parts.push((Setting::CustomerProtocols, Part::Commands(steps.into())));
     }
-    let Forwarding { forward, vacation } = info.forwarding.clone();
-    let mut add = |what: &str, command| {
+    let Forwarding { forward, vacation } = forwarding.clone();
+    let mut add = |what, command| {
         parts.push(change(
-            what.to_owned(),
+            what,
             Command::Account(AccountCommand::Forwarding(command)),
         ))
     };
@@ -181,19 +200,19 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         return;
     }
     if vacation.is_some() {
-        add("vacation reply", ForwardingCommand::SetVacation(vacation));
+        add(Setting::Vacation, ForwardingCommand::SetVacation(vacation));
     }
-    if info.account.is_team() {
+    if account.is_team() {
         add(
-            "targets",
+            Setting::TeamTargets,
             ForwardingCommand::MakeTeam {
                 creates: None,
                 targets: forward.targets,
-                is_from_source: info.is_from_source,
+                is_from_source: *is_from_source,
             },
         );
     } else if !forward.targets.is_empty() {
-        add("forward", ForwardingCommand::SetForward(forward));
+        add(Setting::Forward, ForwardingCommand::SetForward(forward));
     }
 }
 
@@ -233,41 +252,43 @@ fn is_suspended_itself(rows: &MemoryRows) -> Result<bool, StoreError> {
     Ok(info.account.state == AccountState::Suspended && !info.is_suspended_by_domain)
 }
 
-fn change(what: String, command: Command) -> (String, Part) {
+fn change(what: Setting, command: Command) -> (Setting, Part) {
     (what, Part::Commands(vec![command]))
 }
 
 fn add_extras(extras: AccountExtras, is_withheld: impl Fn(&ScriptName) -> bool, parts: &mut Parts) {
-    for (name, content) in extras.scripts {
-        let what = format!("script {name}");
+    let AccountExtras {
+        scripts,
+        active_script,
+        subscriptions,
+        rights,
+        annotations,
+    } = extras;
+    for (name, content) in scripts {
+        let what = Setting::Script(name.clone());
         let import = match is_withheld(&name) {
             true => ImportCommand::WithheldScript,
             false => ImportCommand::Script,
         };
         parts.push(change(what, Command::Import(import(Script { name, content }))));
     }
-    if extras.active_script.is_some() {
+    if active_script.is_some() {
         parts.push(change(
-            "active script".to_owned(),
-            Command::Script(ScriptCommand::Activate(extras.active_script)),
+            Setting::ActiveScript,
+            Command::Script(ScriptCommand::Activate(active_script)),
         ));
     }
-    for name in extras.subscriptions {
-        let (what, subscribed) = (format!("subscription to {name}"), true);
+    for name in subscriptions {
+        let (what, subscribed) = (Setting::Subscription(name.clone()), true);
         let subscribe = MailboxCommand::Subscribe { name, subscribed };
         parts.push(change(what, Command::Mailbox(subscribe)));
     }
-    for grant in extras.rights {
-        let to = grant.to.as_ref().map_or("anyone", Address::as_str);
-        let what = format!("access rights of {to} on {}", grant.mailbox);
+    for grant in rights {
+        let what = Setting::Rights(grant.mailbox.clone(), grant.to.clone());
         parts.push((what, Part::Grant(grant)));
     }
-    for annotation in extras.annotations {
-        let on = annotation
-            .mailbox
-            .as_ref()
-            .map_or("the server", |name| name.as_str());
-        let what = format!("annotation {} on {on}", annotation.entry.as_str());
+    for annotation in annotations {
+        let what = Setting::Annotation(annotation.mailbox.clone(), annotation.entry.clone());
         parts.push((what, Part::Annotation(annotation)));
     }
 }
@@ -290,7 +311,7 @@ fn add_virtual_mailboxes(rows: &MemoryRows, target: AccountId, parts: &mut Parts
                 search: Some(SearchChange::Show(search)),
             });
             parts.push((
-                format!("virtual mailbox {name}"),
+                Setting::VirtualMailbox(name),
                 Part::Commands([create, show].map(Command::Mailbox).into()),
             ));
         }

@@ -33,7 +33,7 @@ impl Restorer {
             .map(|rows| read::outgoing_after(rows, None, usize::MAX))
             .transpose()?;
         let last_known = known.and_then(|known| Some(known.last()?.number));
-        let is_secured = is_secured_since(&saved.state.rows, &target.rows)?;
+        let is_secured = is_secured_since(&saved.state.rows, target)?;
         let mut after = None;
         let mut restored = 0;
         let mut omitted = 0;

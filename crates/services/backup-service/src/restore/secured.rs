@@ -4,15 +4,13 @@ use account_store::tables;
 use backup::AccountState;
 use mailstore::StoreError;
 use mailstore::account::Credentials;
-use mailstore::command::{AccountCommand, Command};
-use mailstore::import::ImportCommand;
-use mailstore::login::LoginChange;
-use mailstore::rights::Rights;
-use mailstore::support::{SupportCommand, passes_mail_on};
+use mailstore::command::AccountCommand;
+use mailstore::support::SupportCommand;
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
-use super::parts::{Part, apply_locally};
+use super::parts::apply_locally;
+use super::target::Target;
 
 pub(super) const SECURED_NOTE: &str =
     "the account was secured later, so it gets no password and nothing of its inventory; set a password";
@@ -22,28 +20,10 @@ pub(super) const UNCHECKED_NOTE: &str =
 
 pub(super) const LEFT_OUT: &str = "left out, because the account was secured later";
 
-/// Returns whether an account has been secured since a saved state of it.
-pub(super) fn is_secured_since(saved: &MemoryRows, present: &MemoryRows) -> Result<bool, StoreError> {
-    Ok(read::safeguards(present)?.secured > read::safeguards(saved)?.secured)
-}
-
-/// Returns whether securing an account disables such a part.
-pub(super) fn outlives_password(part: &Part) -> bool {
-    match part {
-        Part::Commands(commands) => matches!(
-            commands.first(),
-            Some(
-                Command::Account(
-                    AccountCommand::ChangeLogin(LoginChange::AddAppPassword(_))
-                        | AccountCommand::Forwarding(_)
-                ) | Command::Import(ImportCommand::Script(_))
-                    | Command::Script(_)
-            )
-        ),
-        Part::Annotation(annotation) => passes_mail_on(&annotation.entry),
-        Part::Grant(grant) => grant.rights != Rights::NONE,
-        Part::Initial(_) | Part::Alias(_) => false,
-    }
+/// Returns whether somebody has secured an account since a saved state of it.
+pub(super) fn is_secured_since(saved: &MemoryRows, present: &Target) -> Result<bool, StoreError> {
+    Ok(!present.is_secured_again
+        && read::safeguards(&present.rows)?.secured > read::safeguards(saved)?.secured)
 }
 
 /// Secures a saved state, without a password, if any `later` rows of its account show that it has been secured since.

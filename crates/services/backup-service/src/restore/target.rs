@@ -1,6 +1,6 @@
 //! The target account of a restore, and its progress report.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use backup::AccountState;
@@ -33,6 +33,10 @@ pub(super) struct Target {
     pub(super) base: Option<MemoryRows>,
     /// The mailboxes that an earlier restore of the same account created.
     pub(super) counterparts: Counterparts,
+    /// The saved mailboxes whose counterparts in a catch-up only have their names.
+    pub(super) namesakes: BTreeSet<MailboxId>,
+    /// Whether its last securing is a catch-up's repetition of the saved one.
+    pub(super) is_secured_again: bool,
     /// The current address of each grantee that has an account here, by its address in the saved ACLs.
     pub(super) grantees: BTreeMap<Address, Address>,
     /// If a finished restore is repeated: the messages that are still where it put them, by saved mailbox.
@@ -65,6 +69,8 @@ impl Target {
             rows: MemoryRows::new(),
             base: None,
             counterparts: Counterparts::new(),
+            namesakes: BTreeSet::new(),
+            is_secured_again: false,
             grantees: BTreeMap::new(),
             unmoved: BTreeMap::new(),
             elsewhere: None,
@@ -114,6 +120,21 @@ impl Target {
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    /// Returns the conflicts so far as a step of their own, if there are any.
+    pub(super) fn conflicts(&self) -> Option<RestoreProgress> {
+        (!self.conflicts.is_empty()).then(|| RestoreProgress {
+            address: self.step.address.clone(),
+            as_of: self.step.as_of,
+            is_done: true,
+            conflicts: bounded(&self.conflicts, "conflicts"),
+            ..RestoreProgress::default()
+        })
+    }
+
+    pub(super) fn clear_conflicts(&mut self) {
+        self.conflicts.clear();
     }
 
     /// Turns the failures into conflicts.

@@ -312,7 +312,16 @@ impl Repository {
     }
 
     async fn takeover_files(&self) -> Result<BTreeSet<String>> {
-        let path = self.takeover_path("");
+        self.cluster_files("takeovers").await
+    }
+
+    fn takeover_path(&self, name: &str) -> Path {
+        self.cluster_path("takeovers", name)
+    }
+
+    /// Lists a directory of this cluster that belongs to no group.
+    pub(super) async fn cluster_files(&self, directory: &str) -> Result<BTreeSet<String>> {
+        let path = self.cluster_path(directory, "");
         let names = self.files.list(Some(&path));
         let names = names.map_ok(|file| file.location.filename().unwrap_or_default().to_owned());
         names
@@ -321,8 +330,8 @@ impl Repository {
             .map_err(|source| unreachable(path, source))
     }
 
-    fn takeover_path(&self, name: &str) -> Path {
-        Path::from(format!("{CLUSTERS}/{}/takeovers/{name}", self.cluster))
+    pub(super) fn cluster_path(&self, directory: &str, name: &str) -> Path {
+        Path::from(format!("{CLUSTERS}/{}/{directory}/{name}", self.cluster))
     }
 }
 

@@ -305,6 +305,33 @@ async fn a_slot_move_waits_for_the_second_site_and_blocks_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_swap_ends_although_a_committed_slot_move_waits_for_its_standbys() {
+    let mut fixture = ClusterFixture::with_spares().await;
+    fixture.add_second_site_with(3).await;
+    let account = fixture.account().await;
+    let to = GroupId(3 - fixture.group_of(account).0);
+    fixture
+        .impose(&Command::BeginSlotMove {
+            slots: [account.slot()].into_iter().collect(),
+            to,
+        })
+        .await;
+    while fixture.group_of(account) != to {
+        sleep(SECOND / 1000).await;
+    }
+    // The link fails for a moment, so the move is not closed before the swap begins.
+    fixture.world.cut_sites(Cut::Silent);
+    fixture.impose(&change(SiteChange::SwitchOver, SECOND_SITE)).await;
+    fixture
+        .impose(&Command::ChangeStandbys(to, topology::StandbyChange::Promote))
+        .await;
+    assert!(fixture.topology().groups[&to].is_swapping() && !fixture.topology().moves.is_empty());
+    fixture.world.join_sites();
+    fixture.at_rest().await;
+    fixture.assert_nothing_lost().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_a_switchover_the_old_site_is_not_needed_and_can_take_over_again() {
     let mut fixture = ClusterFixture::with_two_sites().await;
     for (site, old_nodes) in [(SECOND_SITE, 1..=3), (DEFAULT_SITE, 4..=6)] {

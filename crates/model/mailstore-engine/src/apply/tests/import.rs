@@ -46,6 +46,7 @@ fn numbered(number: u32) -> ImportedMessage {
         uid: Uid::new(number),
         saved: Some(Timestamp(u64::from(number))),
         uidl: Uidl::parse(&format!("{VALIDITY}.{number}")).map(|uidl| uidl.at(number)),
+        joined_thread: None,
     }
 }
 

@@ -43,6 +43,7 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
         option::of(uidl()),
     );
     let message = message.prop_map(|(message, uid, saved, uidl)| ImportedMessage {
+        joined_thread: saved.map(|_| crate::message::ThreadId([7; 12])),
         message,
         uid,
         saved,

@@ -1,18 +1,15 @@
 //! Takes one account through a stage.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use account_store::tables;
 use futures::future::BoxFuture;
 use mailstore::account::Account;
-use mailstore::command::{AccountCommand, Command, MessageCommand, NewDelivery};
+use mailstore::command::{AccountCommand, Command};
 use mailstore::numbering::NumberingCommand;
-use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
+use super::marks::Mark;
 use super::saved_group::SavedGroup;
 use super::{CatchUp, Stage, mailboxes, settings};
 use crate::error::store_error;
@@ -24,9 +21,6 @@ use crate::restore::successor::is_served;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
 
-/// How long an account remembers that it has caught up.
-const MARK_LIFETIME: Duration = Duration::from_hours(366 * 24);
-
 /// An account in the backup. Its present rows are those of the [`Target`].
 #[derive(Clone, Copy)]
 pub(super) struct Sides<'a> {
@@ -36,6 +30,8 @@ pub(super) struct Sides<'a> {
     pub(super) at_fork: Option<&'a MemoryRows>,
     /// The same, if the abandoned history is known to descend from them.
     pub(super) ancestor: Option<&'a MemoryRows>,
+    /// The rows from which `restore --all` has created the present account, if the history is another cluster's.
+    pub(super) restored: Option<&'a MemoryRows>,
 }
 
 impl Sides<'_> {
@@ -45,7 +41,7 @@ impl Sides<'_> {
 }
 
 impl CatchUp<'_> {
-    /// Takes an account through a stage, and reports the outcome. Fails only when the client has disconnected.
+    /// Takes an account through a stage, and reports the outcome. Fails only if that cannot be reported.
     pub(super) fn visit<'a>(
         &'a self,
         group: &'a SavedGroup,
@@ -57,7 +53,9 @@ impl CatchUp<'_> {
             let mut target = Target::new(address, group.last.as_of(), self.restorer.progress.clone());
             target.id = id;
             let outcome = self.read_and_merge(&mut target, group, stage).await;
+            self.pass.keep_conflicts(&mut target).await?;
             if outcome.is_err() || target.has_failures() {
+                self.pass.lacks(group.addresses_of(id).await);
                 let mut findings = self.findings.lock();
                 findings.failed_accounts.insert(id);
                 findings.failed_groups.insert(group.id);
@@ -109,6 +107,7 @@ impl CatchUp<'_> {
             saved,
             at_fork: at_fork.as_ref(),
             ancestor,
+            restored: None,
         };
         if stage == Stage::Access {
             if !is_reconfigured(sides)? {
@@ -121,11 +120,28 @@ impl CatchUp<'_> {
                 .or_default()
                 .insert(id);
         }
+        self.merge_or_create(target, sides, group, stage).await
+    }
+
+    async fn merge_or_create(
+        &self,
+        target: &mut Target,
+        sides: Sides<'_>,
+        group: &SavedGroup,
+        stage: Stage,
+    ) -> Result<(), StoreError> {
+        let Sides { saved, at_fork, .. } = sides;
+        let Saved { id, account, .. } = saved;
         let present = self.present_account(account).await?;
         // An account that a catch-up has created is younger than the saved one with its ID.
         let is_created = |present: &Account| present.id == id && present.created != account.created;
         match present {
             Some(present) if at_fork.is_some() || !is_created(&present) => {
+                let restored = self.restored_rows(group, id).await?;
+                let sides = Sides {
+                    restored: restored.as_ref(),
+                    ..sides
+                };
                 Box::pin(self.merge(target, sides, &present, stage)).await
             }
             None if at_fork.is_some() || group.has_accounts => {
@@ -174,17 +190,37 @@ impl CatchUp<'_> {
         stage: Stage,
     ) -> Result<(), StoreError> {
         self.read_present(target, sides).await?;
-        if self.is_marked(target)? || !self.merge_removal(target, sides, stage).await? {
+        let has_passed = |stage| self.is_marked(target, Mark::Passed(stage));
+        if has_passed(Stage::Mail)? || has_passed(stage)? || !self.merge_removal(target, sides, stage).await?
+        {
             return Ok(());
         }
-        let created = match stage {
-            Stage::Addresses | Stage::Accounts => return self.merge_address(target, sides, stage).await,
-            Stage::Mail => return Box::pin(self.finish(target, sides)).await,
-            Stage::Settings => self.merge_mailboxes(target, sides).await?,
-            Stage::Access => BTreeSet::new(),
+        let secured = self.merge_securing(target, sides, stage).await?;
+        let sides = Sides {
+            ancestor: secured.as_ref().or(sides.ancestor),
+            ..sides
         };
-        self.merge_settings(target, sides, stage).await?;
-        self.merge_rights(target, sides, stage, &created).await
+        match stage {
+            // A rename has a second turn.
+            Stage::Addresses => return self.merge_address(target, sides, stage).await,
+            Stage::Accounts => self.merge_address(target, sides, stage).await?,
+            Stage::Mail => return Box::pin(self.finish(target, sides)).await,
+            Stage::Access | Stage::Settings => {
+                if stage == Stage::Settings {
+                    self.merge_mailboxes(target, sides).await?;
+                }
+                self.merge_settings(target, sides, stage).await?;
+                self.merge_rights(target, sides, stage).await?;
+            }
+        }
+        if self.has_failed(target, sides) {
+            return Ok(());
+        }
+        self.mark(target, Mark::Passed(stage)).await
+    }
+
+    fn has_failed(&self, target: &Target, sides: Sides<'_>) -> bool {
+        target.has_failures() || self.findings.lock().failed_accounts.contains(&sides.saved.id)
     }
 
     async fn finish(&self, target: &mut Target, sides: Sides<'_>) -> Result<(), StoreError> {
@@ -209,41 +245,17 @@ impl CatchUp<'_> {
         }
         target.record_damage(sides.saved.state, sides.saved.account);
         let has_own_mail = self.merge_mail(target, sides).await?;
-        if target.has_failures() || self.findings.lock().failed_accounts.contains(&sides.saved.id) {
+        if self.has_failed(target, sides) {
             return Ok(());
         }
         self.merge_settings(target, sides, Stage::Mail).await?;
-        let mark = TrackingRecord {
-            key: self.mark(),
-            until: self.restorer.began.after(MARK_LIFETIME),
-            was_known: false,
-        };
-        let delivery = NewDelivery {
-            tracking_records: vec![mark],
-            ..NewDelivery::default()
-        };
-        self.restorer
-            .change(target, Command::Message(MessageCommand::Deliver(delivery)))
-            .await?;
+        self.mark(target, Mark::Passed(Stage::Mail)).await?;
         self.remove_if_due(target, sides, has_own_mail).await
     }
 
     pub(super) async fn read_present(&self, target: &mut Target, sides: Sides<'_>) -> Result<(), StoreError> {
         target.rows = self.restorer.current_rows(target.id).await?;
-        target.counterparts = mailboxes::counterparts(sides, &target.rows)?;
-        Ok(())
-    }
-
-    fn is_marked(&self, target: &Target) -> Result<bool, StoreError> {
-        Ok(read::is_tracked(&target.rows, self.mark(), self.restorer.began)?)
-    }
-
-    fn mark(&self) -> TrackingKey {
-        TrackingKey::of(&[
-            b"caught up",
-            &self.takeover.0.to_be_bytes(),
-            &self.history.0.to_be_bytes(),
-        ])
+        mailboxes::pair(target, sides)
     }
 }
 

@@ -20,8 +20,6 @@ use parking_lot::Mutex;
 
 use super::CatchUp;
 use super::account::Sides;
-use super::mailboxes::free_name;
-use crate::restore::WantedMailbox;
 use crate::restore::counterparts::Counterparts;
 use crate::restore::messages::Messages;
 use crate::restore::present::Present;
@@ -94,7 +92,7 @@ impl CatchUp<'_> {
                     .await?;
             }
         }
-        for (mut mailbox, is_subscribed) in own_mailboxes(&sides.saved.state.rows)? {
+        for (mailbox, is_subscribed) in own_mailboxes(&sides.saved.state.rows)? {
             if let Some(count) = plan.filed_and_deleted.get(&mailbox.id)
                 && !mailbox.special_use.contains(SpecialUse::TRASH)
             {
@@ -108,17 +106,15 @@ impl CatchUp<'_> {
                 continue;
             };
             messages.sort_by_key(|(record, _)| record.uid);
-            let into = target.counterparts.get(&mailbox.id).map(|here| here.id);
-            if into.is_none() {
-                mailbox.name = free_name(&target.rows, mailbox.name)?;
+            let all = messages.len();
+            messages.retain(|(record, _)| !present.lock().take_named(record));
+            target.step.present += (all - messages.len()) as u64;
+            if !messages.is_empty() && !target.counterparts.contains_key(&mailbox.id) {
+                self.create_mailboxes(target, sides, vec![(mailbox.clone(), is_subscribed)])
+                    .await?;
             }
-            let wanted = WantedMailbox {
-                mailbox,
-                is_subscribed,
-                messages,
-            };
             self.restorer
-                .add_absent(target, sides.saved, (wanted, into), &present)
+                .add_absent(target, sides.saved, &mailbox, messages, &present)
                 .await?;
         }
         Ok(has_own_mail)

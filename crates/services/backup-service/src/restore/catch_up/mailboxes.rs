@@ -1,7 +1,5 @@
 //! Catches up with the creation and rename of mailboxes. One that the abandoned history has deleted stays.
 
-use std::collections::BTreeSet;
-
 use mailstore::annotation::Annotate;
 use mailstore::command::{Command, MailboxCommand};
 use mailstore::mailbox::Mailbox;
@@ -12,8 +10,9 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
 use super::account::Sides;
+use super::marks::Mark;
 use super::{CatchUp, merge};
-use crate::restore::counterparts::Counterparts;
+use crate::restore::counterparts::{Counterparts, counterparts};
 use crate::restore::messages::like;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
@@ -22,12 +21,11 @@ use crate::show::own_mailboxes;
 const SEPARATE_SUFFIX: &str = " (restored)";
 
 impl CatchUp<'_> {
-    /// Returns the mailboxes that it has created.
     pub(super) async fn merge_mailboxes(
         &self,
         target: &mut Target,
         sides: Sides<'_>,
-    ) -> Result<BTreeSet<MailboxName>, StoreError> {
+    ) -> Result<(), StoreError> {
         let mut saved = own_mailboxes(&sides.saved.state.rows)?;
         // A parent takes its children along.
         saved.sort_by_key(|(mailbox, _)| mailbox.name.as_str().len());
@@ -49,29 +47,56 @@ impl CatchUp<'_> {
             let (at_fork, mailbox) = changed.remove(next.unwrap_or_default());
             self.merge_mailbox(target, sides, &at_fork, mailbox).await?;
         }
-        let mut created = Vec::new();
-        for (mut mailbox, is_subscribed) in saved {
+        let mut new = Vec::new();
+        for (mailbox, is_subscribed) in saved {
             if !target.counterparts.contains_key(&mailbox.id)
                 && same_mailbox(sides.at_fork, &mailbox)?.is_none()
             {
-                mailbox.name = free_name(&target.rows, mailbox.name)?;
-                let outcome = self
-                    .restorer
-                    .import_mailbox(&target.selector(), like(&mailbox, is_subscribed))
-                    .await;
-                target.record(&format!("new mailbox {}", mailbox.name), outcome.map(drop))?;
-                created.push(mailbox);
+                new.push((mailbox, is_subscribed));
             }
         }
-        if !created.is_empty() {
-            self.read_present(target, sides).await?;
+        self.create_mailboxes(target, sides, new).await
+    }
+
+    /// Gives saved mailboxes counterparts, each with its subscription. They get their saved rights instead of those that they inherit from
+    /// their parents, so mail may be stored in them afterwards.
+    pub(super) async fn create_mailboxes(
+        &self,
+        target: &mut Target,
+        sides: Sides<'_>,
+        saved: Vec<(Mailbox, bool)>,
+    ) -> Result<(), StoreError> {
+        let mut created = Vec::new();
+        for (mut mailbox, is_subscribed) in saved {
+            if named(&target.rows, &mailbox.name)?.is_none() {
+                self.mark(target, Mark::Mailbox(mailbox.id)).await?;
+            } else if !self.is_marked(target, Mark::Mailbox(mailbox.id))? {
+                mailbox.name = separate_name(&mailbox.name)?;
+            }
+            let outcome = self
+                .restorer
+                .import_mailbox(&target.selector(), like(&mailbox, is_subscribed))
+                .await;
+            let what = format!("new mailbox {}", mailbox.name);
+            created.extend(matches!(outcome, Ok(Some(_))).then_some(mailbox));
+            target.record(&what, outcome.map(drop))?;
         }
-        for mailbox in &created {
-            // It may have inherited rights, and so not count as a counterpart yet.
-            let here = named(&target.rows, &mailbox.name)?;
-            target.counterparts.extend(here.map(|here| (mailbox.id, here)));
+        if created.is_empty() {
+            return Ok(());
         }
-        Ok(created.into_iter().map(|mailbox| mailbox.name).collect())
+        self.read_present(target, sides).await?;
+        let mut pairs = Counterparts::new();
+        for mailbox in created {
+            if let Some(here) = named(&target.rows, &mailbox.name)? {
+                self.replace_inherited_rights(target, sides, mailbox.id, &here)
+                    .await?;
+                pairs.insert(mailbox.id, here);
+            }
+        }
+        self.read_present(target, sides).await?;
+        target.namesakes.extend(pairs.keys());
+        target.counterparts.extend(pairs);
+        Ok(())
     }
 
     async fn merge_mailbox(
@@ -120,18 +145,30 @@ impl CatchUp<'_> {
 }
 
 /// Pairs the mailboxes of both saved states with the present ones: by ID, and new ones by name.
-pub(super) fn counterparts(sides: Sides<'_>, present: &MemoryRows) -> Result<Counterparts, StoreError> {
-    let mut pairs = Counterparts::new();
+pub(super) fn pair(target: &mut Target, sides: Sides<'_>) -> Result<(), StoreError> {
+    // A restore gives mailboxes new creation times, so they are found through the state that it restored.
+    let through = sides
+        .restored
+        .map(|restored| counterparts(restored, &target.rows))
+        .transpose()?;
+    target.counterparts.clear();
+    target.namesakes.clear();
     for rows in sides.at_fork.into_iter().chain([&sides.saved.state.rows]) {
         for (mailbox, _) in own_mailboxes(rows)? {
-            let mut here = same_mailbox(Some(present), &mailbox)?;
+            let mut here = match &through {
+                Some(through) => {
+                    same_mailbox(sides.restored, &mailbox)?.and_then(|same| through.get(&same.id).cloned())
+                }
+                None => same_mailbox(Some(&target.rows), &mailbox)?,
+            };
             if here.is_none() && same_mailbox(sides.at_fork, &mailbox)?.is_none() {
-                here = namesake(rows, &mailbox, present)?;
+                here = namesake(rows, &mailbox, &target.rows)?;
+                target.namesakes.insert(mailbox.id);
             }
-            pairs.extend(here.map(|here| (mailbox.id, here)));
+            target.counterparts.extend(here.map(|here| (mailbox.id, here)));
         }
     }
-    Ok(pairs)
+    Ok(())
 }
 
 /// Returns the present mailbox that gets the mail of a new saved one. Nobody may read it there who could not read it before.
@@ -152,14 +189,6 @@ fn namesake(rows: &MemoryRows, saved: &Mailbox, present: &MemoryRows) -> Result<
             .any(|saved| saved.to.is_same(&grant.to) && saved.rights.contains(grant.rights))
     });
     Ok((is_private && !here.is_virtual).then_some(here))
-}
-
-/// Returns the name for a saved mailbox that has no counterpart.
-pub(super) fn free_name(present: &MemoryRows, name: MailboxName) -> Result<MailboxName, StoreError> {
-    match named(present, &name)? {
-        Some(_) => Ok(separate_name(&name)?),
-        None => Ok(name),
-    }
 }
 
 fn separate_name(name: &MailboxName) -> Result<MailboxName, Rejection> {

@@ -1,19 +1,21 @@
 //! Catches up with the rights on an account's mailboxes. Mailboxes and grantees are matched by ID, since either may have been renamed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use mailstore::address::Address;
 use mailstore::command::{Command, MailboxCommand};
+use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
 use mailstore::rights::{Grant, GrantChange, Grantee, Rights};
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, MailboxId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
 use super::account::Sides;
 use super::{CatchUp, Stage};
 use crate::restore::secured::is_secured_since;
+use crate::restore::setting::Setting;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
 
@@ -21,13 +23,12 @@ use crate::show::own_mailboxes;
 type Grants = BTreeMap<(MailboxName, Option<AccountId>, Option<Address>), Grant>;
 
 impl CatchUp<'_> {
-    /// Applies changed rights in [`Stage::Access`], and new ones later, when their grantees exist and their mailboxes are `created`.
+    /// Applies changed rights in [`Stage::Access`], and new ones later, when their grantees exist.
     pub(super) async fn merge_rights(
         &self,
         target: &mut Target,
         sides: Sides<'_>,
         stage: Stage,
-        created: &BTreeSet<MailboxName>,
     ) -> Result<(), StoreError> {
         let abandoned = saved_grants(&sides.saved.state.rows, target)?;
         let at_fork = sides
@@ -35,17 +36,12 @@ impl CatchUp<'_> {
             .map(|rows| saved_grants(rows, target))
             .transpose()?;
         let present = by_key(read::all_grants(&target.rows)?);
-        let is_trusted = !is_secured_since(&sides.saved.state.rows, &target.rows)?;
+        let is_trusted = !is_secured_since(&sides.saved.state.rows, target)?;
         // Whether each saved mailbox is the present one, or only has its name.
         let mut is_same = BTreeMap::new();
         for (saved, _) in own_mailboxes(&sides.saved.state.rows)? {
             let here = target.counterparts.get(&saved.id);
-            is_same.extend(here.map(|here| {
-                (
-                    here.name.clone(),
-                    here.id == saved.id && here.created == saved.created,
-                )
-            }));
+            is_same.extend(here.map(|here| (here.name.clone(), !target.namesakes.contains(&saved.id))));
         }
         for (key @ (mailbox, ..), Grant { to, .. }) in BTreeMap::from_iter(abandoned.iter().chain(&present)) {
             let rights_in = |grants: &Grants| {
@@ -62,12 +58,8 @@ impl CatchUp<'_> {
             {
                 continue;
             }
-            let what = format!(
-                "access rights of {} on {mailbox}",
-                to.address().as_ref().map_or("anyone", Address::as_str)
-            );
+            let what = Setting::Rights(mailbox.clone(), to.address()).to_string();
             let wanted = match at_fork.as_ref().map(rights_in) {
-                _ if is_trusted && created.contains(mailbox) => new,
                 Some(at_fork) if is_trusted && !is_namesake && at_fork == old => new,
                 Some(at_fork) if !is_namesake && at_fork == new => continue,
                 _ if !is_same.contains_key(mailbox) => continue,
@@ -81,7 +73,8 @@ impl CatchUp<'_> {
                 }
             };
             if wanted != old && (present.contains_key(key) || self.exists(to).await?) {
-                self.set_rights(target, &what, (mailbox, to), wanted).await?;
+                let outcome = self.set_rights(target, mailbox, to, wanted).await;
+                target.record(&what, outcome)?;
             } else if wanted != old && stage != Stage::Access {
                 target.conflict(format!("{what}: the grantee has no account here"));
             }
@@ -89,11 +82,43 @@ impl CatchUp<'_> {
         Ok(())
     }
 
-    async fn set_rights(
+    /// Gives a new mailbox the rights of a saved one. It fails if an inherited right stays, since the mail would be exposed.
+    pub(super) async fn replace_inherited_rights(
         &self,
         target: &mut Target,
-        what: &str,
-        (mailbox, to): (&MailboxName, &Grantee),
+        sides: Sides<'_>,
+        saved: MailboxId,
+        here: &Mailbox,
+    ) -> Result<(), StoreError> {
+        let mut grants = read::grants_on(&sides.saved.state.rows, saved)?;
+        for inherited in read::grants_on(&target.rows, here.id)? {
+            self.set_rights(target, &here.name, &inherited.to, [Rights::NONE; 2])
+                .await?;
+        }
+        if is_secured_since(&sides.saved.state.rows, target)? {
+            return Ok(());
+        }
+        // Denials come first, in case this is interrupted.
+        grants.sort_by_key(|grant| grant.denied == Rights::NONE);
+        for grant in grants {
+            if self.exists(&grant.to).await? {
+                let outcome = self
+                    .set_rights(target, &here.name, &grant.to, [grant.rights, grant.denied])
+                    .await;
+                target.record(
+                    &Setting::Rights(here.name.clone(), grant.to.address()).to_string(),
+                    outcome,
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn set_rights(
+        &self,
+        target: &Target,
+        mailbox: &MailboxName,
+        to: &Grantee,
         [rights, denied]: [Rights; 2],
     ) -> Result<(), StoreError> {
         for (denied, added) in [(true, denied), (false, rights)] {
@@ -104,11 +129,9 @@ impl CatchUp<'_> {
                 removed: Rights::ALL,
                 added,
             };
-            let outcome = self
-                .restorer
+            self.restorer
                 .change(target, Command::Mailbox(MailboxCommand::Grant(change)))
-                .await;
-            target.record(what, outcome)?;
+                .await?;
         }
         Ok(())
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use account_store::tables;
 use backup::{GroupState, Position};
+use mailstore::address::Address;
 use mailstore::slots::SlotState;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::rows::MemoryRows;
@@ -18,6 +20,8 @@ const INEXACT: &str = "the backup lacks the state at the fork, so an earlier one
 pub(super) struct SavedGroup {
     pub(super) id: GroupId,
     pub(super) last: GroupState,
+    /// The state that `restore --all` has restored, if the history is adopted.
+    pub(super) restored: Option<GroupState>,
     /// The group at the fork, if the backup has that, followed by the groups from which slots have arrived since.
     pub(super) at_fork: Vec<GroupState>,
     /// Whether the first of those is this group.
@@ -54,6 +58,7 @@ impl CatchUp<'_> {
         for damage in damage {
             self.findings.lock().failed_groups.insert(id);
             report.fail(damage);
+            self.pass.lacks(None);
         }
         let Ok(last) = last else { return Ok(None) };
         let fork = position(self.forks[&id]);
@@ -69,19 +74,7 @@ impl CatchUp<'_> {
         if !was_empty && !is_behind && !own.as_ref().is_some_and(GroupState::reaches_fork) {
             report.note(&format!("group {}: {INEXACT}", id.0));
         }
-        let mut origins = BTreeSet::new();
-        for (slot, state) in last.slot_states().map_err(store_error)? {
-            let earlier = own
-                .as_ref()
-                .map(|own| own.slot_state(slot))
-                .transpose()
-                .map_err(store_error)?;
-            if let SlotState::Owned { from: Some(from), .. } = state
-                && earlier.flatten() != Some(state)
-            {
-                origins.extend([from, self.restorer.service.router.group_at(slot)]);
-            }
-        }
+        let mut origins = self.origins(&last, own.as_ref()).await.map_err(store_error)?;
         origins.remove(&id);
         let earlier_accounts = own.as_ref().map(GroupState::accounts).unwrap_or_default();
         let has_own_fork = own.is_some();
@@ -98,8 +91,19 @@ impl CatchUp<'_> {
                 .await
                 .map_err(store_error)?
                 .is_caught_up(fork.term);
+        let mut restored = None;
+        if self.pass.is_adopted {
+            restored = self
+                .restorer
+                .repository
+                .group(id)
+                .state_at(None)
+                .await
+                .map_err(store_error)?;
+        }
         Ok(Some(SavedGroup {
             id,
+            restored,
             last,
             at_fork,
             has_own_fork,
@@ -108,6 +112,28 @@ impl CatchUp<'_> {
             has_accounts: matches!(self.forks[&id], Fork::HasAccounts(_)),
             earlier_accounts,
         }))
+    }
+
+    /// Returns the groups that may have had, at the fork, the slots that a group has received since.
+    async fn origins(
+        &self,
+        last: &GroupState,
+        at_fork: Option<&GroupState>,
+    ) -> backup::Result<BTreeSet<GroupId>> {
+        let mut origins = BTreeSet::new();
+        for (slot, state) in last.slot_states()? {
+            let earlier = at_fork.map(|own| own.slot_state(slot)).transpose()?;
+            if let SlotState::Owned { from: Some(from), .. } = state
+                && earlier.flatten() != Some(state)
+            {
+                // This cluster's layout says nothing about another's.
+                if self.pass.is_adopted {
+                    return Ok(self.restorer.repository.groups().await?.into_iter().collect());
+                }
+                origins.extend([from, self.restorer.service.router.group_at(slot)]);
+            }
+        }
+        Ok(origins)
     }
 
     async fn state_at_fork(&self, id: GroupId) -> Result<Option<GroupState>, StoreError> {
@@ -142,6 +168,18 @@ impl SavedGroup {
                 .is_some_and(|index| self.last.is_unchanged_since(*id, index))
         })
         .collect()
+    }
+
+    /// Returns the address and the aliases of an account, unless they cannot be read.
+    pub(super) async fn addresses_of(&self, id: AccountId) -> Option<BTreeSet<Address>> {
+        let state = self
+            .last
+            .account(id)
+            .await
+            .ok()?
+            .filter(|state| !state.is_truncated)?;
+        let info = tables::account_info(&state.rows).ok()?;
+        Some(info.aliases.into_iter().chain([info.account.address]).collect())
     }
 
     /// Returns whether the account's slot was in another group at the end of the abandoned history.

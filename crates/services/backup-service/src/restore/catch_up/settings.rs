@@ -4,28 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::tables;
 use mailstore::account::AccountState;
-use mailstore::annotation::{Annotate, AnnotationChange};
-use mailstore::border::BorderCommand;
-use mailstore::command::{AccountCommand, Command, MailboxCommand};
+use mailstore::backend::BackendChange;
+use mailstore::command::{AccountCommand, Command};
 use mailstore::forwarding::{Forward, ForwardingCommand};
-use mailstore::import::ImportCommand;
-use mailstore::login::LoginChange;
 use mailstore::numbering::LOST_NUMBERS;
 use mailstore::ports::Administration;
-use mailstore::script::ScriptCommand;
-use mailstore::support::SupportCommand;
-use mailstore::{AccountId, Rejection, StoreError};
-use mailstore_engine::read;
+use mailstore::{AccountId, StoreError};
 use mailstore_engine::rows::MemoryRows;
 
 use super::account::Sides;
 use super::{CatchUp, Stage, merge};
 use crate::restore::counterparts::Counterparts;
-use crate::restore::parts::{
-    CUSTOMER_PROTOCOLS, LAST_LOGIN, LOGIN_RULES, PASSWORD, Part, Parts, TEMPORARY_PASSWORD, parts_of,
-};
-use crate::restore::secured::{LEFT_OUT, is_secured_since, outlives_password};
+use crate::restore::parts::{Part, Parts, parts_of};
+use crate::restore::secured::{LEFT_OUT, is_secured_since};
+use crate::restore::setting::Setting;
 use crate::restore::target::Target;
+
+const CUT_OVER_AGAIN: &str = "cut over again, but the old server may have received mail meanwhile; repeat the `facteur import` of this account";
 
 impl CatchUp<'_> {
     pub(super) async fn merge_settings(
@@ -53,37 +48,41 @@ impl CatchUp<'_> {
                 .filter(|name| !abandoned.contains_key(name)),
         );
         let mut present = BTreeMap::from_iter(present);
-        if let Some((rows, password)) = sides
-            .ancestor
-            .zip(at_fork.as_ref().and_then(|settings| settings.get(PASSWORD)))
-        {
-            for (later, settings) in [
-                (&sides.saved.state.rows, &mut abandoned),
-                (&target.rows, &mut present),
-            ] {
-                if has_same_password(rows, later)? {
-                    settings.insert(PASSWORD.to_owned(), password.clone());
-                }
+        if let Some((rows, password)) = sides.ancestor.zip(
+            at_fork
+                .as_ref()
+                .and_then(|settings| settings.get(&Setting::Password)),
+        ) {
+            if has_same_password(rows, &sides.saved.state.rows)? {
+                abandoned.insert(Setting::Password, password.clone());
+            }
+            // A restore begins the versions anew, so only those of the state that it restored can be compared.
+            let later = sides.restored.unwrap_or(&target.rows);
+            if has_same_password(rows, later)?
+                && tables::account(later)?.credentials == tables::account(&target.rows)?.credentials
+            {
+                present.insert(Setting::Password, password.clone());
             }
         }
-        let is_secured = is_secured_since(&sides.saved.state.rows, &target.rows)?;
+        let is_secured = is_secured_since(&sides.saved.state.rows, target)?;
         for name in &names {
             let [new, old] = [&abandoned, &present].map(|settings| settings.get(name));
             let at_fork = at_fork
                 .as_ref()
                 .map(|settings| settings.get(name).map(comparable));
-            if stage_of(old, new) == stage
+            if name.stage(old.is_some()) == Some(stage)
                 && merge::is_due(
                     target,
-                    name,
+                    &name.to_string(),
                     at_fork.as_ref(),
                     &new.map(comparable),
                     &old.map(comparable),
                 )
             {
-                match is_secured && new.is_some_and(outlives_password) {
-                    true => target.conflict(format!("{name}: {LEFT_OUT}")),
-                    false => self.replace_and_report(target, name, old, new).await?,
+                if is_secured && new.is_some_and(|new| name.outlives_password(new)) {
+                    target.conflict(format!("{name}: {LEFT_OUT}"));
+                } else {
+                    self.replace_and_report(target, name, old, new).await?;
                 }
             }
         }
@@ -93,11 +92,11 @@ impl CatchUp<'_> {
     async fn replace_and_report(
         &self,
         target: &mut Target,
-        name: &str,
+        name: &Setting,
         old: Option<&Part>,
         new: Option<&Part>,
     ) -> Result<(), StoreError> {
-        let outcome = self.replace(target, old, new).await;
+        let outcome = self.replace(target, name, old, new).await;
         if let Some(Part::Alias(alias)) = new
             && outcome.is_err()
             && let Some(holder) = self.restorer.service.account_with(alias).await?
@@ -108,35 +107,33 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let what = if new.is_some() {
-            name.to_owned()
+            name.to_string()
         } else {
             format!("end of {name}")
         };
-        target.record(&what, outcome)?;
-        Ok(())
+        if outcome.is_ok() && new.is_some_and(cuts_over) && old.is_some_and(|old| !cuts_over(old)) {
+            target.conflict(format!("{name}: {CUT_OVER_AGAIN}"));
+        }
+        target.record(&what, outcome)
     }
 
     async fn replace(
         &self,
         target: &Target,
+        name: &Setting,
         old: Option<&Part>,
         new: Option<&Part>,
     ) -> Result<(), StoreError> {
         // All other parts overwrite their predecessor.
-        let is_app_password = matches!(
-            old.and_then(first_command),
-            Some(Command::Account(AccountCommand::ChangeLogin(
-                LoginChange::AddAppPassword(_)
-            )))
-        );
+        let is_app_password = matches!(name, Setting::AppPassword(_));
         match old {
             Some(Part::Alias(alias)) => {
                 self.findings.lock().freed.insert(alias.clone());
                 self.perform(self.restorer.service.router.alias_remove(alias))
                     .await?;
             }
-            Some(old) if new.is_none() || is_app_password => {
-                self.restorer.change(target, removal(old, target)?).await?
+            Some(_) if new.is_none() || is_app_password => {
+                self.restorer.change(target, name.unset(target)?).await?
             }
             Some(_) | None => {}
         }
@@ -157,10 +154,13 @@ pub(super) fn settings_of(
     counterparts: &Counterparts,
 ) -> Result<Parts, StoreError> {
     let mut parts = parts_of(rows, target, false, counterparts)?;
-    parts.retain(|(name, part)| name != LAST_LOGIN && !matches!(part, Part::Grant(_)));
-    for (main, addition) in [(PASSWORD, TEMPORARY_PASSWORD), (LOGIN_RULES, CUSTOMER_PROTOCOLS)] {
-        let added = parts.extract_if(.., |(name, _)| name == addition).next();
-        if let Some((_, part)) = parts.iter_mut().find(|(name, _)| name == main)
+    parts.retain(|(name, _)| !matches!(name, Setting::LastLogin | Setting::Rights(..)));
+    for (main, addition) in [
+        (Setting::Password, Setting::TemporaryPassword),
+        (Setting::LoginRules, Setting::CustomerProtocols),
+    ] {
+        let added = parts.extract_if(.., |(name, _)| *name == addition).next();
+        if let Some((_, part)) = parts.iter_mut().find(|(name, _)| *name == main)
             && let Part::Initial(first) = part
         {
             let mut commands = vec![Command::Account(first.clone())];
@@ -197,85 +197,9 @@ fn comparable(part: &Part) -> (Part, BTreeSet<AccountId>) {
     (part, accounts)
 }
 
-fn first_command(part: &Part) -> Option<&Command> {
-    match part {
-        Part::Commands(commands) => commands.first(),
-        Part::Initial(_) | Part::Alias(_) | Part::Annotation(_) | Part::Grant(_) => None,
-    }
-}
-
-fn stage_of(old: Option<&Part>, new: Option<&Part>) -> Stage {
-    use AccountCommand::{Border, ChangeBackend, ChangeLogin, SetCredentials, SetSuspended};
-    match new.or(old).and_then(first_command) {
-        Some(Command::Account(SetCredentials(_) | ChangeLogin(_) | SetSuspended(_) | Border(_))) => {
-            Stage::Access
-        }
-        Some(Command::Account(AccountCommand::Support(SupportCommand::RestoreSecured(_)))) => Stage::Access,
-        // After a cutover, users must find their mail.
-        Some(Command::Account(ChangeBackend(_))) => Stage::Mail,
-        _ if matches!(old, Some(Part::Alias(_))) => Stage::Access,
-        _ => Stage::Settings,
-    }
-}
-
-/// Returns the command that removes a part of the present account.
-fn removal(part: &Part, target: &Target) -> Result<Command, StoreError> {
-    if let Part::Annotation(annotation) = part {
-        return Ok(Command::Mailbox(MailboxCommand::Annotate(Annotate {
-            mailbox: annotation.mailbox.clone(),
-            user: target.id,
-            changes: vec![AnnotationChange {
-                entry: annotation.entry.clone(),
-                value: None,
-            }],
-            special_use: None,
-            search: None,
-        })));
-    }
-    Ok(match first_command(part) {
-        Some(Command::Account(command)) => Command::Account(account_removal(command, &target.rows)?),
-        Some(Command::Import(ImportCommand::Script(script) | ImportCommand::WithheldScript(script))) => {
-            Command::Script(ScriptCommand::Delete {
-                name: script.name.clone(),
-            })
-        }
-        Some(Command::Script(ScriptCommand::Activate(_))) => Command::Script(ScriptCommand::Activate(None)),
-        Some(Command::Mailbox(MailboxCommand::Subscribe { name, .. })) => {
-            Command::Mailbox(MailboxCommand::Subscribe {
-                name: name.clone(),
-                subscribed: false,
-            })
-        }
-        // Only a virtual mailbox is a part, and it holds no mail.
-        Some(Command::Mailbox(MailboxCommand::Create { name, .. })) => {
-            Command::Mailbox(MailboxCommand::Delete { name: name.clone() })
-        }
-        _ => return Err(Rejection::NotPermitted.into()),
-    })
-}
-
-fn account_removal(command: &AccountCommand, present: &MemoryRows) -> Result<AccountCommand, StoreError> {
-    Ok(match command {
-        AccountCommand::SetSuspended(_) | AccountCommand::Border(BorderCommand::SetSuspended(_)) => {
-            AccountCommand::SetSuspended(false)
-        }
-        AccountCommand::Support(SupportCommand::SetSendingLimit(_)) => {
-            AccountCommand::Support(SupportCommand::SetSendingLimit(None))
-        }
-        AccountCommand::Forwarding(ForwardingCommand::SetVacation(_)) => {
-            AccountCommand::Forwarding(ForwardingCommand::SetVacation(None))
-        }
-        AccountCommand::Forwarding(ForwardingCommand::SetForward(_)) => {
-            AccountCommand::Forwarding(ForwardingCommand::SetForward(Forward::default()))
-        }
-        AccountCommand::ChangeLogin(LoginChange::AddAppPassword(old)) => {
-            let known = read::app_passwords(present)?
-                .into_iter()
-                .find(|known| known.name == old.name);
-            AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(
-                known.ok_or(Rejection::NotPermitted)?.number,
-            ))
-        }
-        _ => return Err(Rejection::NotPermitted.into()),
-    })
+fn cuts_over(part: &Part) -> bool {
+    part.commands()
+        .contains(&Command::Account(AccountCommand::ChangeBackend(
+            BackendChange::CutOver,
+        )))
 }

@@ -287,3 +287,21 @@ impl History {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn restore_that_finds_nothing_at_its_time_says_why() {
+    let site = super::Site::new().await;
+    site.add("ada@example.org", &[]).await;
+    site.back_up().await;
+    let clock = &site.world.first().environment;
+    for (minutes, cause) in [(0, "no such mail at that time"), (600, "behind this machine's")] {
+        // The machine's clock was slow at the first boot, and is corrected.
+        clock.set_clock_forward(std::time::Duration::from_mins(minutes));
+        let mut request = super::account("ada@example.org");
+        request.at = Some(mailstore::undelete::PointInTime::At(replicas::Environment::now(
+            &**clock,
+        )));
+        let steps = site.restore(request).await.expect("a report");
+        assert!(steps[0].failures.concat().contains(cause), "{steps:?}");
+    }
+}

@@ -1,5 +1,6 @@
 //! The second site continues alone, wherever each of its groups has stopped.
 
+mod catch_up;
 mod majority;
 mod switchover;
 
@@ -16,7 +17,7 @@ use mailstore::transfer::TransferKind;
 use mailstore::{AccountId, GroupId, ModSeq, Takeover, Uid, UidValidity};
 use replicas::{Contradiction, Environment, Reporter};
 use rpc::{ClusterAdmin, GroupControl, TakeoverRequest};
-use simulation::{Cut, JmapCache, Mutation, Random, SECOND_SITE, SimBucket, World, WorldOptions};
+use simulation::{Cut, JmapCache, Machine, Mutation, Random, SECOND_SITE, SimBucket, World, WorldOptions};
 use tokio::time::{sleep, timeout};
 use topology::{Command, SiteChange, TakeoverPlan, codec};
 
@@ -111,6 +112,10 @@ struct Disaster {
 
 impl Disaster {
     async fn new(seed: u64, standbys: u32, mutation: Option<Mutation>) -> Self {
+        Self::with_machines(seed, standbys, |machine| machine.mutation = mutation).await
+    }
+
+    async fn with_machines(seed: u64, standbys: u32, adjust: impl Fn(&mut Machine)) -> Self {
         let mut world = World::new(&WorldOptions {
             seed,
             has_slot_blocks: true,
@@ -118,7 +123,7 @@ impl Disaster {
         });
         let bucket = SimBucket::new(seed);
         for name in world.names().to_vec() {
-            world.machine_mut(&name).mutation = mutation;
+            adjust(world.machine_mut(&name));
             let options = &mut world.machine_mut(&name).options;
             options.node.undelete.retention = Some(Duration::from_hours(24));
             if seed.is_multiple_of(3) {

@@ -1,0 +1,48 @@
+//! Chooses the one way back from a disaster that loses nothing, for the doctor, a fenced node and `facteur recover`.
+
+use mailstore::ids::NodeId;
+use topology::{FeatureLevel, Topology};
+
+use crate::fix::Fix;
+
+/// The page of the manual that describes every such way.
+const PAGE: &str = "See \"Something is lost\" in the manual.";
+
+/// Returns the steps that keep the mail of both the backup and the nodes that have survived. The advice begins in lower case, and has
+/// the command too.
+#[must_use]
+pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix {
+    let survivors = Vec::from_iter(topology.nodes.iter().filter(|(id, _)| has_survived(**id)));
+    if let Some(site) = &topology.sites.standby
+        && !survivors.is_empty()
+        && survivors.iter().all(|(_, node)| node.site == *site)
+    {
+        let command = format!("facteur site takeover {site}");
+        return Fix::new(format!("run `{command}`. {PAGE}"), command);
+    }
+    let complete = survivors
+        .iter()
+        .filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
+    let complete = Vec::from_iter(complete.map(|(_, node)| node.name.as_str()));
+    if complete.is_empty() || topology.feature_level < FeatureLevel::REMEDIES {
+        let command = format!("facteur restore --all --from {}", topology.cluster);
+        let advice = format!(
+            "keep the data directories, bootstrap a new cluster with the same backup, and run `{command}`. Then add the mail that only \
+             the old nodes have: run `facteur salvage --to DIR` on each, and `facteur import --from maildir:DIR/%u --accounts LIST` with \
+             the addresses that DIR has. {PAGE}"
+        );
+        return Fix::new(advice, command);
+    }
+    let then = if topology.feature_level >= FeatureLevel::RECOVERY {
+        "It merges any later changes from the backup"
+    } else {
+        "Then run `facteur backup catch-up`"
+    };
+    let nodes = complete.join(" or ");
+    Fix::new(
+        format!(
+            "stop all storage nodes, run `facteur recover` on {nodes}, and start that node. {then}. {PAGE}"
+        ),
+        "facteur recover",
+    )
+}

@@ -1,0 +1,94 @@
+//! Which unknown addresses and domains may yet return from a backup. Their mail is deferred instead of refused.
+
+use std::collections::BTreeSet;
+
+use mailstore::StoreError;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
+use topology::{Awaited, FeatureLevel, Topology};
+
+const AWAITED: StoreError =
+    StoreError::unavailable("accounts have yet to return from the backup; see `facteur doctor`");
+
+/// The rules at one moment. Take them before a lookup, during which the last account may return. Each check fails with a transient error.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Deferral {
+    /// `None` stands for all, here and below.
+    addresses: Option<BTreeSet<Address>>,
+    domains: Option<BTreeSet<DomainName>>,
+    holds_backends: bool,
+}
+
+impl Default for Deferral {
+    fn default() -> Self {
+        Self {
+            addresses: Some(BTreeSet::new()),
+            domains: Some(BTreeSet::new()),
+            holds_backends: false,
+        }
+    }
+}
+
+impl Deferral {
+    pub(crate) fn of(topology: &Topology) -> Self {
+        let state = &topology.backup;
+        let awaited = if state.may_lack_accounts() {
+            state.awaited.clone()
+        } else {
+            Awaited::nothing()
+        };
+        let lists_domains = topology.feature_level >= FeatureLevel::RECOVERY
+            && (state.forks.is_empty() || state.job.is_enabled());
+        let is_listed =
+            !state.may_lack_accounts() || (lists_domains && awaited.domains.len() <= Awaited::DOMAINS_MAX);
+        Self {
+            // The abandoned history may have cut an account over.
+            holds_backends: state.job.is_enabled()
+                && !state.forks.is_empty()
+                && !state.job.has_failed
+                && awaited.addresses.is_none(),
+            // A copy that has taken the backup may have created any account.
+            addresses: awaited
+                .addresses
+                .filter(|_| state.restores.is_empty() && !state.has_yielded),
+            domains: is_listed.then_some(awaited.domains),
+        }
+    }
+
+    /// Checks that none of these addresses may return. They are only read if some address may.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn check_addresses(&self, addresses: impl IntoIterator<Item = Address>) -> Result<(), StoreError> {
+        let awaited = self.addresses.as_ref().ok_or(AWAITED)?;
+        check(!awaited.is_empty() && addresses.into_iter().any(|address| awaited.contains(&address)))
+    }
+
+    /// Checks that an address may not return, in any spelling.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn check_address(&self, address: &Address) -> Result<(), StoreError> {
+        self.check_addresses([address.as_str()].into_iter().flat_map(Address::candidates))
+    }
+
+    /// Checks that a domain may not return.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn check_domain(&self, name: &DomainName) -> Result<(), StoreError> {
+        check(self.domains.as_ref().is_none_or(|awaited| awaited.contains(name)))
+    }
+
+    /// Checks that mail may go to a passthrough backend.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn check_backends(&self) -> Result<(), StoreError> {
+        check(self.holds_backends)
+    }
+}
+
+fn check(is_awaited: bool) -> Result<(), StoreError> {
+    if is_awaited { Err(AWAITED) } else { Ok(()) }
+}

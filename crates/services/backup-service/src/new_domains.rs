@@ -1,0 +1,60 @@
+//! Finds the domains that only an abandoned history hosts, so that an MTA defers their mail and no other domain's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use backup::{GroupState, Position, Repository};
+use mailstore::domain::{DomainName, Hosting};
+use mailstore::{GroupId, StoreError, Takeover};
+
+use crate::error::store_error;
+
+/// Returns the domains that the groups have gained after their forks. The cluster may have some of them already.
+pub(crate) async fn since(
+    repository: &Repository,
+    takeover: Takeover,
+    forks: BTreeMap<GroupId, Position>,
+) -> Result<BTreeSet<DomainName>, StoreError> {
+    let mut saved = <[BTreeSet<DomainName>; 2]>::default();
+    let mut earlier = saved.clone();
+    let add = |all: &mut [BTreeSet<DomainName>; 2], state: GroupState| {
+        all.iter_mut()
+            .zip(domains_of(&state))
+            .for_each(|(all, more)| all.extend(more));
+    };
+    for (group, fork) in forks {
+        let files = repository.group(group);
+        for history in files
+            .abandoned_histories(takeover, fork.term)
+            .await
+            .map_err(store_error)?
+        {
+            match files.last_state_of(history).await {
+                // The catch-up reports that.
+                Err(error) if error.is_loss() => {}
+                state => add(&mut saved, state.map_err(store_error)?),
+            }
+        }
+        if let Some(state) = files.state_at_fork(fork).await.map_err(store_error)? {
+            add(&mut earlier, state);
+        }
+    }
+    Ok(saved
+        .iter()
+        .zip(&earlier)
+        .flat_map(|(saved, earlier)| saved - earlier)
+        .collect())
+}
+
+/// Returns a group's hosted domains that have settings, and the domains of its accounts.
+pub(crate) fn domains_of(state: &GroupState) -> [BTreeSet<DomainName>; 2] {
+    let hosted = state
+        .domains()
+        .into_iter()
+        .flatten()
+        .filter(|domain| domain.settings.hosting == Hosting::On);
+    let of_accounts = state
+        .accounts()
+        .into_iter()
+        .filter_map(|id| DomainName::of(state.address_of(id)?));
+    [hosted.map(|domain| domain.name).collect(), of_accounts.collect()]
+}

@@ -1,0 +1,83 @@
+//! Defers the mail of the accounts that `restore --all` has yet to create.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::domain::DomainName;
+use mailstore::{GroupId, StoreError};
+use topology::{Awaited, BackupStep, CatchUpStep};
+
+use super::Restorer;
+use super::target::Target;
+use crate::error::store_error;
+use crate::new_domains::domains_of;
+
+const STILL_DEFERRING: &str = "mail for unknown addresses stays deferred until this command succeeds, or until `facteur backup catch-up --give-up`";
+const CONCURRENT_LOOKUPS: usize = 32;
+
+impl Restorer {
+    pub(super) fn defers_mail(&self) -> bool {
+        self.service.backups.can_record() && !self.request.is_dry_run
+    }
+
+    /// Records the domains that these groups have in the backup, and the cluster lacks. All others are decided by the cluster's own.
+    pub(super) async fn await_domains(
+        &self,
+        groups: &[GroupId],
+        forks: &backup::RecordedForks,
+    ) -> Result<(), StoreError> {
+        if !self.defers_mail() {
+            return Ok(());
+        }
+        let mut saved = BTreeSet::new();
+        for id in groups {
+            match self.repository.group(*id).state_at(self.at).await {
+                // Reported with the group's accounts.
+                Err(error) if error.is_loss() => {}
+                state => saved.extend(state.map_err(store_error)?.iter().flat_map(domains_of).flatten()),
+            }
+        }
+        for (&takeover, forks) in &forks.open {
+            saved.extend(crate::new_domains::since(&self.repository, takeover, forks.clone()).await?);
+        }
+        let lookups = stream::iter(saved).map(|name: DomainName| async move {
+            let found = self.service.router.look_up_domain(&name).await?;
+            Ok::<_, StoreError>(found.domain.is_none().then_some(name))
+        });
+        let lacking: Vec<_> = lookups
+            .buffer_unordered(CONCURRENT_LOOKUPS)
+            .boxed()
+            .try_collect()
+            .await?;
+        let domains = Awaited::bounded(lacking.into_iter().flatten());
+        let backups = &self.service.backups;
+        let step = if backups.is_catching_up() {
+            CatchUpStep::AwaitDomains(domains)
+        } else {
+            CatchUpStep::Narrow(Awaited {
+                addresses: None,
+                domains,
+            })
+        };
+        backups.record_if_supported(step).await
+    }
+
+    /// Ends the deferral, or reports that it goes on.
+    pub(super) async fn settle_deferral(
+        &self,
+        may_lack_accounts: bool,
+        report: &parking_lot::Mutex<Target>,
+    ) -> Result<(), StoreError> {
+        if !self.defers_mail() {
+            return Ok(());
+        }
+        if may_lack_accounts {
+            report.lock().fail(STILL_DEFERRING.to_owned());
+            return Ok(());
+        }
+        self.service
+            .backups
+            .record(BackupStep::FinishRestore(self.repository.cluster()))
+            .await
+    }
+}

@@ -1,0 +1,197 @@
+//! The kinds of an account's data other than messages.
+//!
+//! No match here has a wildcard, so a new kind does not compile until it is decided when a catch-up merges it, how it is removed, and
+//! whether securing the account ends it.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::fmt;
+
+use mailstore::address::Address;
+use mailstore::annotation::{Annotate, AnnotationChange, EntryName};
+use mailstore::command::{AccountCommand, Command, MailboxCommand};
+use mailstore::forwarding::{Forward, ForwardingCommand};
+use mailstore::import::ImportCommand;
+use mailstore::login::LoginChange;
+use mailstore::name::MailboxName;
+use mailstore::rights::Rights;
+use mailstore::script::{ScriptCommand, ScriptName};
+use mailstore::support::{SupportCommand, passes_mail_on};
+use mailstore::{Rejection, StoreError};
+use mailstore_engine::read;
+
+use super::catch_up::Stage;
+use super::parts::Part;
+use super::target::Target;
+
+/// Identifies a [`Part`] of an account in any of its states.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Setting {
+    Password,
+    /// The mark that a help desk has set the password.
+    TemporaryPassword,
+    AppPassword(String),
+    LoginRules,
+    /// The mark that the customer, and not the site, has switched protocols off.
+    CustomerProtocols,
+    Suspension,
+    Secured,
+    LastLogin,
+    Quota,
+    SendingLimit,
+    Alias(Address),
+    /// The passthrough backend, and whether the account has been cut over.
+    Home,
+    Forward,
+    Vacation,
+    TeamTargets,
+    Script(ScriptName),
+    ActiveScript,
+    VirtualMailbox(MailboxName),
+    Subscription(MailboxName),
+    /// Of a grantee, or else of anyone.
+    Rights(MailboxName, Option<Address>),
+    /// On a mailbox, or else on the server.
+    Annotation(Option<MailboxName>, EntryName),
+}
+
+impl Setting {
+    /// Returns when a catch-up merges it; `None` if it is not merged by comparing its values.
+    pub(super) fn stage(&self, is_present: bool) -> Option<Stage> {
+        match self {
+            Self::Password
+            | Self::TemporaryPassword
+            | Self::AppPassword(_)
+            | Self::LoginRules
+            | Self::CustomerProtocols
+            | Self::Suspension => Some(Stage::Access),
+            // Its removal may free the address of a new account.
+            Self::Alias(_) if is_present => Some(Stage::Access),
+            Self::Alias(_)
+            | Self::Quota
+            | Self::SendingLimit
+            | Self::Forward
+            | Self::Vacation
+            | Self::TeamTargets
+            | Self::Script(_)
+            | Self::ActiveScript
+            | Self::VirtualMailbox(_)
+            | Self::Subscription(_)
+            | Self::Annotation(..) => Some(Stage::Settings),
+            // After a cutover, users must find their mail.
+            Self::Home => Some(Stage::Mail),
+            Self::Secured | Self::LastLogin | Self::Rights(..) => None,
+        }
+    }
+
+    /// Returns whether it would serve a thief after a new password, with this value. Securing the account ends those.
+    pub(super) fn outlives_password(&self, value: &Part) -> bool {
+        match self {
+            Self::AppPassword(_)
+            | Self::Forward
+            | Self::Vacation
+            | Self::TeamTargets
+            | Self::ActiveScript => true,
+            Self::Script(_) => !matches!(
+                value.commands(),
+                [Command::Import(ImportCommand::WithheldScript(_))]
+            ),
+            Self::Rights(..) => matches!(value, Part::Grant(grant) if grant.rights != Rights::NONE),
+            Self::Annotation(_, entry) => passes_mail_on(entry),
+            Self::Password
+            | Self::TemporaryPassword
+            | Self::LoginRules
+            | Self::CustomerProtocols
+            | Self::Suspension
+            | Self::Secured
+            | Self::LastLogin
+            | Self::Quota
+            | Self::SendingLimit
+            | Self::Alias(_)
+            | Self::Home
+            | Self::VirtualMailbox(_)
+            | Self::Subscription(_) => false,
+        }
+    }
+
+    /// Returns the command that removes it from the present account, or a rejection if no command does.
+    pub(super) fn unset(&self, target: &Target) -> Result<Command, StoreError> {
+        let forwarding = |command| Command::Account(AccountCommand::Forwarding(command));
+        Ok(match self.clone() {
+            Self::AppPassword(name) => {
+                let known = read::app_passwords(&target.rows)?
+                    .into_iter()
+                    .find(|known| known.name.as_str() == name);
+                let number = known.ok_or(Rejection::NotPermitted)?.number;
+                Command::Account(AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(
+                    number,
+                )))
+            }
+            Self::Suspension => Command::Account(AccountCommand::SetSuspended(false)),
+            Self::SendingLimit => {
+                Command::Account(AccountCommand::Support(SupportCommand::SetSendingLimit(None)))
+            }
+            Self::Forward => forwarding(ForwardingCommand::SetForward(Forward::default())),
+            Self::Vacation => forwarding(ForwardingCommand::SetVacation(None)),
+            Self::Script(name) => Command::Script(ScriptCommand::Delete { name }),
+            Self::ActiveScript => Command::Script(ScriptCommand::Activate(None)),
+            // It holds no mail.
+            Self::VirtualMailbox(name) => Command::Mailbox(MailboxCommand::Delete { name }),
+            Self::Subscription(name) => Command::Mailbox(MailboxCommand::Subscribe {
+                name,
+                subscribed: false,
+            }),
+            Self::Annotation(mailbox, entry) => Command::Mailbox(MailboxCommand::Annotate(Annotate {
+                mailbox,
+                user: target.id,
+                changes: vec![AnnotationChange { entry, value: None }],
+                special_use: None,
+                search: None,
+            })),
+            Self::Password
+            | Self::TemporaryPassword
+            | Self::LoginRules
+            | Self::CustomerProtocols
+            | Self::Secured
+            | Self::LastLogin
+            | Self::Quota
+            | Self::Alias(_)
+            | Self::Home
+            | Self::TeamTargets
+            | Self::Rights(..) => return Err(Rejection::NotPermitted.into()),
+        })
+    }
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Password => write!(formatter, "password"),
+            Self::TemporaryPassword => write!(formatter, "temporary password"),
+            Self::AppPassword(name) => write!(formatter, "app password {name}"),
+            Self::LoginRules => write!(formatter, "login rules"),
+            Self::CustomerProtocols => write!(formatter, "protocols of the customer"),
+            Self::Suspension => write!(formatter, "suspension"),
+            Self::Secured => write!(formatter, "time of securing"),
+            Self::LastLogin => write!(formatter, "last login"),
+            Self::Quota => write!(formatter, "quota"),
+            Self::SendingLimit => write!(formatter, "sending limit"),
+            Self::Alias(alias) => write!(formatter, "alias {alias}"),
+            Self::Home => write!(formatter, "home"),
+            Self::Forward => write!(formatter, "forward"),
+            Self::Vacation => write!(formatter, "vacation reply"),
+            Self::TeamTargets => write!(formatter, "targets"),
+            Self::Script(name) => write!(formatter, "script {name}"),
+            Self::ActiveScript => write!(formatter, "active script"),
+            Self::VirtualMailbox(name) => write!(formatter, "virtual mailbox {name}"),
+            Self::Subscription(name) => write!(formatter, "subscription to {name}"),
+            Self::Rights(mailbox, to) => {
+                let to = to.as_ref().map_or("anyone", Address::as_str);
+                write!(formatter, "access rights of {to} on {mailbox}")
+            }
+            Self::Annotation(mailbox, entry) => {
+                let on = mailbox.as_ref().map_or("the server", MailboxName::as_str);
+                write!(formatter, "annotation {} on {on}", entry.as_str())
+            }
+        }
+    }
+}
