@@ -71,12 +71,17 @@ impl Authenticator {
             let mut renewal = tokio::time::interval(RENEWAL_INTERVAL / u32::from(SessionShare::COUNT));
             let mut shares = SessionShare::all().cycle();
             let mut expiry = tokio::time::interval(EXPIRY_INTERVAL);
+            expiry.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
             loop {
                 // All branches are cancel-safe.
                 tokio::select! {
                     biased;
                     () = stop.cancelled() => return,
-                    _ = renewal.tick() => {
+                    due = renewal.tick() => {
+                        // After a long pause of the machine, one round makes up for all that were missed.
+                        if due.elapsed() > RENEWAL_INTERVAL * 2 {
+                            renewal.reset_at(due + due.elapsed().saturating_sub(RENEWAL_INTERVAL));
+                        }
                         if let Some(share) = shares.next() {
                             self.renew_tokens(share).await;
                         }

@@ -63,6 +63,7 @@ impl Node {
     /// Scans the accounts once a day until the token is cancelled.
     pub(crate) async fn expire_daily(&self, stop: &CancellationToken) {
         let mut due = tokio::time::interval_at(Instant::now() + FIRST_SCAN_DELAY, SCAN_INTERVAL);
+        due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         while stop.run_until_cancelled(due.tick()).await.is_some() {
             // An interrupted scan is made up for after the next start.
             stop.run_until_cancelled(self.expire_messages()).await;

@@ -20,6 +20,7 @@ impl Node {
     /// over the account queues of groups that it starts to lead.
     pub(crate) async fn follow_leadership(&self, stop: &CancellationToken) {
         let mut poll = tokio::time::interval(POLL_INTERVAL);
+        poll.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         let mut known = Leadership::new();
         loop {
             // Both branches are cancel-safe.
