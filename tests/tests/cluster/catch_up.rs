@@ -490,6 +490,7 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
     let snapshot = take_snapshot(&mut server);
     add(&server, NEW);
     run(&server, &format!("alias add {NEW} {ALIAS}"));
+    run(&server, &format!("team add team@example.org {NEW}"));
     back_up(&server);
     back_up(&server);
     let runs = || {
@@ -504,6 +505,10 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
     // The taken address keeps the catch-up open.
     revert_and(&mut server, &snapshot, &scratch, |server| add(server, NEW));
     catch_up(&server, 70);
+    assert!(
+        deliver(&server, "team@example.org", "early") < 500,
+        "its member has yet to return"
+    );
     assert_eq!(
         [ALIAS, "nobody@example.org"].map(|to| deliver(&server, to, "early") / 100),
         [4, 5]

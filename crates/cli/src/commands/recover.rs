@@ -135,7 +135,7 @@ fn next_step(context: &ProcessContext) -> String {
         "get them back with `facteur backup catch-up`"
     };
     format!(
-        "The backup {has} later changes. Once the node runs and reaches the backup, {action}. Until then, mail for unknown addresses is deferred.\n"
+        "The backup {has} later changes. Once the node runs and reaches the backup, {action}. Until then, mail for unknown addresses in known domains is deferred.\n"
     )
 }
 

@@ -67,7 +67,7 @@ impl Router {
         let ended = NodeResponses::of(ended, "failed to end sessions on a storage node");
         let count = ended.answers.iter().sum();
         if session.is_none() || count == 0 {
-            ended.all("sessions were ended only on the nodes that responded")?;
+            ended.all("sessions were ended only on the nodes that responded, so repeat the command once the account is served")?;
         }
         Ok(count)
     }

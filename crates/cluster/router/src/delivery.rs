@@ -239,8 +239,7 @@ async fn deliver_one(
         Err(error) => return DeliveryOutcome::Deferred(error.clone()),
     };
     let (account, detail) = (recipient.account, recipient.detail.as_deref());
-    let mut attempts = router.attempts();
-    attempts.is_delivery = true;
+    let mut attempts = router.attempts().of_delivery();
     let delivered = router
         .at_leader_within(&mut attempts, account, |node| async move {
             node.deliver(account, detail, content.clone(), envelope).await

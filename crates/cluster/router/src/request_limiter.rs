@@ -125,7 +125,7 @@ impl RequestLimiter {
     /// [`StoreError::Overloaded`] if it is shed, or another error at the deadline.
     pub(crate) async fn admit(
         &self,
-        attempts: &mut Attempts,
+        attempts: &Attempts,
         link: impl FnOnce() -> Link,
     ) -> Result<Admitted, StoreError> {
         let delivery = self.admit_delivery(attempts).await?;
@@ -175,20 +175,14 @@ impl RequestLimiter {
         })
     }
 
-    /// The wait extends the deadline: the node must be able to end its own wait in time, or the outcome would be unknown.
-    async fn admit_delivery(
-        &self,
-        attempts: &mut Attempts,
-    ) -> Result<Option<OwnedSemaphorePermit>, StoreError> {
+    async fn admit_delivery(&self, attempts: &Attempts) -> Result<Option<OwnedSemaphorePermit>, StoreError> {
         if !attempts.is_delivery {
             return Ok(None);
         }
-        let began = Instant::now();
         let Ok(permit) = timeout_at(attempts.deadline(), Arc::clone(&self.deliveries).acquire_owned()).await
         else {
             return Err(StoreError::Overloaded);
         };
-        attempts.extend(began.elapsed());
         Ok(permit.ok())
     }
 
@@ -244,7 +238,7 @@ impl Admitted {
             sleep_until(deadline.min(now + PLACE_TIME_MAX)).await;
             self.place = None;
         }
-        if !attempts.has_overtime() && !attempts.is_delivery && now + WaitLog::LONG < deadline {
+        if !attempts.has_overtime() && now + WaitLog::LONG < deadline {
             sleep_until(now + WaitLog::LONG).await;
             self.waits.record(Wait::Long);
         }

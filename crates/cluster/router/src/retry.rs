@@ -127,9 +127,20 @@ impl Attempts {
         }
     }
 
+    /// Makes these the attempts of a delivery, for which no person waits. The last one may still wait for its turn at the node. Abandoning
+    /// it would defer a message that is then stored, and so duplicate it.
+    pub(crate) fn of_delivery(self) -> Self {
+        Self {
+            is_delivery: true,
+            overtime: self.retry_policy.total * 5 / 6,
+            waits: WaitLog::default(),
+            ..self
+        }
+    }
+
     /// Returns the log for this call's waits at a node: the node's own, if a person waits.
     pub(crate) fn log_at(&self, of_node: &WaitLog) -> WaitLog {
-        if self.subscription.is_some() {
+        if self.subscription.is_some() || self.is_delivery {
             &self.waits
         } else {
             of_node

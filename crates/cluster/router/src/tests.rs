@@ -159,7 +159,7 @@ async fn partial_kick_and_rebuild_fail_and_name_the_node() {
     let down = Arc::new(FakeNode::down());
     let up = Arc::new(FakeNode::following(vec![session(1)]));
     let router = router(&[&down, &up]);
-    let cause = "sessions were ended only on the nodes that responded: no response from node-0";
+    let cause = "sessions were ended only on the nodes that responded, so repeat the command once the account is served: no response from node-0";
     assert_eq!(
         router.kick_sessions(&ACCOUNT, None).await,
         Err(StoreError::unavailable(cause))

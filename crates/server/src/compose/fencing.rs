@@ -111,6 +111,7 @@ pub fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failur
         (Contradiction::RolledBack, Some(known)) => failure
             .advise(format!("otherwise {}", diagnosis::remedy(known, |_| true).advice))
             .advise(MAY_BE_COPY),
+(Contradiction::Superseded(_), _) => failure.advise("if the recovered cluster is lost too, `facteur recover --force` continues from this data and that cluster's backup"),
         _ => failure,
     }
 }

@@ -75,7 +75,7 @@ pub fn start<'a>(
             storage.close().await;
             let line = "the cluster has been recovered since this data was current; nothing was changed";
             return Err(Failure::new(Exit::Data, line).advise(
-                "use a node of the recovered cluster, or its backup. If both are lost, --force continues from this data, and stops \
+                "use a node of the recovered cluster. If that is lost too, --force continues from this data, catches up from its backup, and stops \
                  that cluster's nodes permanently",
             ));
         }

@@ -338,14 +338,13 @@ impl AccountRouter {
         for domain in &domains {
             self.scan_entries(domain, &mut scan).await?;
         }
-        scan.finish()?;
         // Readers ignore a stale link, so these can wait until all groups are available.
-        if has_links {
+        if has_links && !scan.has_skipped() {
             for domain in &domains {
                 self.drop_stale_links(&domain.name).await?;
             }
         }
-        Ok(())
+        scan.finish()
     }
 
     async fn scan_entries(&self, domain: &Domain, scan: &mut Scan) -> Result<(), StoreError> {

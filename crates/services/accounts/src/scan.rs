@@ -33,6 +33,10 @@ impl Scan {
         }
     }
 
+    pub(crate) fn has_skipped(&self) -> bool {
+        !self.unavailable.is_empty()
+    }
+
     /// Fails unless every check has run and succeeded.
     pub(crate) fn finish(self) -> Result<(), StoreError> {
         self.first_error.map_or(Ok(()), Err)

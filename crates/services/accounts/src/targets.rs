@@ -285,6 +285,7 @@ impl AccountRouter {
 
     /// Follows a bound target through renames, and through a restore from a backup, which gives its account a new ID.
     async fn follow_account(&self, bound: AccountId, target: &mut Target) -> Result<Holder, StoreError> {
+        let deferral = self.deferral();
         let info = match self.existing_account(bound).await? {
             Some(info) if !is_removed(&info.account) => Some(info),
             Some(_) | None => match self.account_reached_by(&target.address).await? {
@@ -293,6 +294,8 @@ impl AccountRouter {
             },
         };
         let (Some(info), Binding::Account { id, detail }) = (info, &mut target.binding) else {
+            // It may yet return from a backup, even if another account has its address now.
+            deferral.check_address(&target.address)?;
             return Ok(Holder::Nobody);
         };
         *id = info.account.id;

@@ -81,7 +81,7 @@ impl NodeBackups {
         self.record(BackupStep::CatchUp(step)).await
     }
 
-    /// Ends all deferral. Only histories that were compared are discarded: the others open again when the backup returns.
+    /// Ends all deferral. Histories are discarded only if the backup is at hand; otherwise they open again when it returns.
     pub(crate) async fn give_up(&self) -> Result<(), StoreError> {
         let state = self
             .store
@@ -89,7 +89,11 @@ impl NodeBackups {
             .known_topology()
             .map(|known| known.backup.clone())
             .unwrap_or_default();
-        if !state.job.is_enabled() || (state.is_compared() && !state.forks.is_empty()) {
+        let is_at_hand = self.is_writer()
+            && self
+                .agent()
+                .is_ok_and(|agent| agent.destination_state.lock().outage().is_none());
+        if !state.job.is_enabled() || (is_at_hand && state.is_compared() && !state.forks.is_empty()) {
             return self.record(BackupStep::GiveUp).await;
         }
         for (takeover, forks) in state.forks {
@@ -131,7 +135,14 @@ impl NodeBackups {
         for step in self.compare_forks(replicas).await? {
             self.record(step).await?;
         }
-        if let Ok(agent) = self.agent()
+        // An operator may give a backup up during its outage.
+        if let Some(agent) = self
+            .agent()
+            .ok()
+            .filter(|agent| agent.destination_state.lock().outage().is_some())
+        {
+            *agent.compared_marker.lock() = None;
+        } else if let Ok(agent) = self.agent()
             && let marker @ Some(_) = agent.uncompared_marker()
         {
             self.compare_again().await?;

@@ -194,10 +194,7 @@ impl Inbound {
         envelope: &'a DeliveryEnvelope,
     ) -> BoxFuture<'a, Result<DeliveryOutcome, StoreError>> {
         Box::pin(async move {
-            let Ok(_place) = self.await_turn(account, &content).await else {
-                // Unlike an error, this is not retried.
-                return Ok(DeliveryOutcome::Deferred(StoreError::Overloaded));
-            };
+            let turn = self.await_turn(account, &content).await;
             let name = self.delivery_request_id(envelope, detail);
             let now = self.store.steady_now();
             let state = self
@@ -206,6 +203,10 @@ impl Inbound {
             let delivered = match state.await? {
                 DeliveryState::Committed(outcome) => outcome.map(|()| DeliveryOutcome::Done),
                 DeliveryState::OnBackend => Ok(DeliveryOutcome::Deferred(ON_BACKEND)),
+                // Only now is it known that no earlier attempt has stored the message. Unlike an error, this is not retried.
+                DeliveryState::Open(..) if turn.is_err() => {
+                    Ok(DeliveryOutcome::Deferred(StoreError::Overloaded))
+                }
                 DeliveryState::Open(owner, forward) => {
                     let is_target = owner.marks.has(AccountMarks::TARGET);
                     let version = owner.credentials_version;

@@ -117,13 +117,18 @@ impl Node {
             if !self.has_domain_index() || !self.store.replication().leads(group) {
                 continue;
             }
-            let accounts = self.accounts(group).await?;
-            outcome = outcome.and(router.reconcile_members(accounts, self.has_domain_links()).await);
-            outcome = outcome.and(
+            let has_links = self.has_domain_links();
+            let members = async {
                 router
-                    .reconcile_domains(self.domains(group).await?, self.has_domain_links())
-                    .await,
-            );
+                    .reconcile_members(self.accounts(group).await?, has_links)
+                    .await
+            };
+            let domains = async {
+                router
+                    .reconcile_domains(self.domains(group).await?, has_links)
+                    .await
+            };
+            outcome = outcome.and(members.await).and(domains.await);
         }
         outcome
     }

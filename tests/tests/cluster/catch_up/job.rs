@@ -175,6 +175,19 @@ fn a_backup_that_returns_after_it_was_given_up_is_merged() {
 }
 
 #[test]
+fn a_backup_that_fails_just_after_the_recovery_is_not_given_up_either() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    let snapshot = take_snapshot(&mut server);
+    add(&server, NEW);
+    revert_and(&mut server, &snapshot, &scratch, |server| {
+        run(server, "backup catch-up --give-up --yes")
+    });
+    await_catch_up(&server);
+    assert_eq!(deliver(&server, NEW, "known"), 250);
+}
+
+#[test]
 fn a_deliberate_rollback_discards_the_later_changes() {
     let scratch = Scratch::new();
     let mut server = start(&scratch);

@@ -21,7 +21,7 @@ use crate::snapshot::known;
 const NOTHING_LEFT: &str = "Nothing is left to catch up.";
 const EFFECT: &str = "Nothing has changed yet. The catch-up applies the changes that only the backup has, and deletes no mail.";
 const EFFECT_OF_GIVING_UP: &str = "The accounts, mail and changes that are still missing will not return, and will expire from the backup. Mail \
-    for those accounts will bounce. Only a backup that has been unreachable since the recovery is still merged if it returns.";
+    for those accounts will bounce. If the backup is unreachable now, an automatic catch-up resumes when it returns.";
 
 /// Arguments of `backup catch-up`.
 #[derive(Clone, Debug, Args)]

@@ -120,7 +120,7 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
                 } else if state.job.begun > state.job.ended {
                     format!("The cluster is merging them. {FOLLOW}")
                 } else {
-                    format!("The cluster merges them as soon as it can write to the backup. {GIVE_UP}")
+                    "The cluster merges them as soon as it can write to the backup.".to_owned()
                 };
                 (format!("{DEFERRED}, because the backup {has} changes that this cluster lacks"), advice)
             }

@@ -20,8 +20,8 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
     let is_isolated = !foreign(cluster).is_empty() || locked_out(cluster).is_some();
     let is_missing = !cluster.has_running_proxy() && !is_isolated;
     if is_missing && has_reports && cluster.state.topology.feature_level >= REPORTS {
-        let advice = "Start a process with the role `proxy`. If one is running, upgrade it to this version, and check \
-                      that it reaches the storage nodes.";
+        let advice = "Start a process with the role `proxy`. If one is running, wait a minute if the storage nodes have just started; \
+                      otherwise upgrade it to this version, and check that it reaches them.";
         let command = match cluster.processes.iter().any(|process| process.pod.is_some()) {
             true => "kubectl describe pods --selector app.kubernetes.io/component=proxy",
             false => "systemctl restart facteur",

@@ -156,3 +156,33 @@ async fn sessions_that_stall_or_leave_do_not_hold_up_the_others() {
     leaving.shutdown().await;
     assert!(storage.recover(staying).await < Duration::from_secs(10));
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_delivery_outlasts_the_wait_at_the_node_and_leaves_permits_to_users() {
+    use crate::request_limiter::{RequestLimiter, RequestLimits};
+    use crate::retry::{Attempts, RetryPolicy};
+
+    let limiter = RequestLimiter::new(RequestLimits {
+        running_max: 2,
+        waiting_max: 0,
+    });
+    let policy = RetryPolicy {
+        total: Duration::from_secs(30),
+        pause_min: Duration::ZERO,
+        pause_max: Duration::ZERO,
+    };
+    let attempts = || Attempts::new(policy, throttle::WaitLog::default());
+    let link = || rpc::Link {
+        distance: Duration::ZERO,
+        workers: 1,
+    };
+    let late = attempts().of_delivery();
+    let mut admitted = limiter.admit(&late, link).await.expect("a permit");
+    assert!(matches!(
+        limiter.admit(&late, link).await,
+        Err(StoreError::Overloaded)
+    ));
+    assert!(limiter.admit(&attempts(), link).await.is_ok());
+    admitted.expired(&late).await;
+    assert!(late.deadline().elapsed() > policy.total * 2 / 3);
+}

@@ -17,8 +17,8 @@ use crate::restore::target::Target;
 
 const SUSPENDED_INSTEAD: &str =
     "it is suspended here and keeps its mail; `facteur account remove` removes it";
-const ADDRESS_TAKEN: &str =
-    "another account has this address here; rename that account or remove its alias, and repeat the command";
+const ADDRESS_TAKEN: &str = "another account has this address here; rename that account or remove its alias, and repeat the command. \
+    That account keeps the mail that it has received; `facteur export` and `facteur import` transfer it";
 
 impl CatchUp<'_> {
     /// Restores an account that the abandoned history has created. `begun` is what an earlier stage or command has made of it.

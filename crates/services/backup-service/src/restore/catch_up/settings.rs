@@ -114,6 +114,9 @@ impl CatchUp<'_> {
         if outcome.is_ok() && new.is_some_and(cuts_over) && old.is_some_and(|old| !cuts_over(old)) {
             target.conflict(format!("{name}: {CUT_OVER_AGAIN}"));
         }
+        if outcome.is_ok() && new.is_none() && matches!(name, Setting::Alias(_)) {
+            target.note(&format!("{name}: any mail that it has received since the recovery or takeover is still in this account"));
+        }
         target.record(&what, outcome)
     }
 
