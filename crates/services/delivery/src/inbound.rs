@@ -93,11 +93,11 @@ impl DeliveryState {
 impl Inbound {
     /// Adapts the deliveries' share of the node. Never returns.
     pub fn run(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.share.adapt(|| async {
+        let trip = || async {
             tokio::task::yield_now().await;
             self.store.content_pool().wait_for_turn().await;
-            self.store.take_user_mark()
-        }))
+        };
+        Box::pin(self.share.adapt(trip, || self.store.take_user_mark()))
     }
 
     /// Checks that the account accepts a message of this size now, allowing for the quota grace. A message too large for

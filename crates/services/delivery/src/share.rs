@@ -9,7 +9,7 @@ use mailstore::AccountId;
 use throttle::{Lane, LanePlace, Shed};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The places that deliveries keep for each worker thread. Small ones need that many, because those that commit together share most of
 /// their cost.
@@ -19,6 +19,8 @@ const PLACE_BYTES: u64 = 8 * 1024;
 const MESSAGE_PLACES_MAX: usize = 32;
 /// The pause between two measurements of the queues.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
+/// A measurement ends after this time at the latest, because the lane widens while it gets none.
+const TRIP_TIME_MAX: Duration = Duration::from_millis(80);
 /// Deliveries may use the whole node once it has had no user for this long.
 const USERS_GONE_AFTER: Duration = Duration::from_secs(5);
 
@@ -55,9 +57,9 @@ impl DeliveryShare {
             .await
     }
 
-    /// Adapts the share. `trip` passes the queues that a login passes, and returns whether a user has called since its last call. Never
-    /// returns.
-    pub(crate) async fn adapt<F: Future<Output = bool>>(&self, trip: impl Fn() -> F) {
+    /// Adapts the share. `trip` passes the queues that a login passes, and `has_had_user` tells whether a user has called since it was
+    /// last asked. Never returns.
+    pub(crate) async fn adapt<F: Future>(&self, trip: impl Fn() -> F, has_had_user: impl Fn() -> bool) {
         let mut last_user = None;
         loop {
             if !self.lane.is_filled_to(self.places_min) {
@@ -66,7 +68,8 @@ impl DeliveryShare {
             // A timer is as late as a request would be that arrived at the same moment.
             let due = Instant::now() + SAMPLE_INTERVAL;
             sleep_until(due).await;
-            if trip().await {
+            drop(timeout_at(due + TRIP_TIME_MAX, trip()).await);
+            if has_had_user() {
                 last_user = Some(due);
             }
             if last_user.is_some_and(|at| at.elapsed() < USERS_GONE_AFTER) {
@@ -103,11 +106,8 @@ mod tests {
             }
             panic!("a delivery was deferred");
         };
-        let trip = || async {
-            queue(Duration::ZERO).await;
-            has_users
-        };
-        let all = futures::future::join(join_all((0..senders).map(send)), share.adapt(trip));
+        let trip = || queue(Duration::ZERO);
+        let all = futures::future::join(join_all((0..senders).map(send)), share.adapt(trip, || has_users));
         assert!(timeout(WAIT_MAX * 2, all).await.is_err());
         (
             delivered.into_inner(),
