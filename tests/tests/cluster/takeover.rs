@@ -200,7 +200,7 @@ fn nodes_that_are_all_rolled_back_stop_and_reuse_no_number_after_a_recovery() {
     );
     assert_ne!(mailbox_id(&mut client, "New"), lost_id);
 
-    cluster.nodes[2].admin_ok(&["recover", "--yes", "--force"]);
+    cluster.nodes[2].admin_ok(&["recover", "--yes", "--force", "--no-catch-up"]);
     cluster.nodes[2].restart();
     assert_eq!(stored(&cluster), kept);
     let mut client = login(&cluster);
@@ -331,7 +331,7 @@ fn recoveries_from_one_copy_reuse_no_number_and_supersede_the_groups_that_it_lac
                 let refused = server.administer(&["recover", "--yes"], "");
                 assert!(refused.errors.contains("has been recovered since"), "{refused}");
             }
-            server.admin_ok(&["recover", "--yes", "--force"]);
+            server.admin_ok(&["recover", "--yes", "--force", "--no-catch-up"]);
             server.restart();
         }
         let mut client = wait::until("a login", || {
