@@ -104,12 +104,12 @@ impl AccountRouter {
             let readings = longer
                 .iter()
                 .flat_map(|candidate| [candidate.sent, candidate.target]);
-            let catch_alls = [sent, &target]
+            let wildcards = [sent, &target]
                 .into_iter()
                 .filter(|_| local.is_none())
                 .filter_map(EnvelopeAddress::catch_all);
             deferral
-                .check_addresses(readings.flat_map(|reading| reading.spellings()).chain(catch_alls))
+                .check_addresses(readings.flat_map(|reading| reading.spellings()).chain(wildcards))
                 .map_err(temporary)?;
         }
         let found = match self.default_backend(&target) {
