@@ -88,10 +88,9 @@ impl Restores {
                 .append(&MailboxName::inbox(), message.as_bytes(), NamedFlags::default())
                 .await?;
         }
-        let steps: Vec<_> = service(world)?.back_up(None).await?.try_collect().await?;
+        back_up(world).await?;
         self.last = Some(Instant::now());
-        let failure = steps.into_iter().find_map(|step| step.failure);
-        failure.map_or(Ok(()), |failure| Err(StoreError::Internal(failure)))
+        Ok(())
     }
 
     /// Begins a restore of the archive, if one is due.
@@ -111,9 +110,17 @@ impl Restores {
         }
     }
 
-    /// Checks a cluster that has been at rest for [`SAVE_TIME`]. No run is requested: the schedule must have saved everything.
+    /// Checks a cluster that has been at rest for [`SAVE_TIME`]. The schedule must have saved everything, except bodies that a node
+    /// has reported as unreadable. Those wait an hour for the next run, which is requested instead.
     pub(crate) async fn verify(mut self, fixture: &Fixture) -> Result<(), StoreError> {
         let world = &fixture.world;
+        let lacks_bodies = fixture
+            .history
+            .lock()
+            .has_logged("failed to back up a message body");
+        if lacks_bodies {
+            back_up(world).await?;
+        }
         let steps: Vec<_> = service(world)?
             .backup_verify(None, None)
             .await?
@@ -167,6 +174,13 @@ fn service(world: &World) -> Result<BackupService, StoreError> {
         &member.ok_or(StoreError::unavailable("no node runs"))?.node,
         world.router(),
     ))
+}
+
+/// Performs a run of every group.
+async fn back_up(world: &World) -> Result<(), StoreError> {
+    let steps: Vec<_> = service(world)?.back_up(None).await?.try_collect().await?;
+    let failure = steps.into_iter().find_map(|step| step.failure);
+    failure.map_or(Ok(()), |failure| Err(StoreError::Internal(failure)))
 }
 
 /// Restores an account under a new address, which it returns.

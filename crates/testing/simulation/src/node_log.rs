@@ -11,12 +11,13 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::history::{Check, History};
 
-/// Records the events of the `replicas` crate. No simulated fault loses a blob, so a report of that is a violation.
+/// Records the events of the `replicas` crate and of saving to the backup. No simulated fault loses a blob, so a report of that is a violation.
 pub struct NodeLog(pub Arc<Mutex<History>>);
 
 impl Subscriber for NodeLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() <= Level::INFO && metadata.target().starts_with("replicas")
+        let is_recorded = metadata.target().starts_with("replicas") || metadata.target() == "backup::save";
+        metadata.is_event() && *metadata.level() <= Level::INFO && is_recorded
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
