@@ -1,6 +1,6 @@
 //! Checks Raft, the nodes' replicas and the topology against each other, by looking into every running node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mailstore::GroupId;
@@ -21,6 +21,8 @@ const RECOVERY_POINT_AGE_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct Agreement {
     /// The highest term seen in each group. The leader of an earlier one may have outdated members.
     terms: BTreeMap<GroupId, u64>,
+    /// The first voters of a group that their nodes have yet to create. The others may elect a leader before.
+    uncreated: BTreeSet<ReplicaId>,
     commits: Commits,
 }
 
@@ -31,6 +33,12 @@ impl Agreement {
             let views = views(world, *id).await;
             if let Some(violation) = self.commits.check(*id, &views) {
                 return Some(violation);
+            }
+            if !self.terms.contains_key(id) {
+                self.uncreated.extend(group.replicas.keys());
+            }
+            for replica in nodes(world).filter_map(|running| running.replicas.placement().replica_here(*id)) {
+                self.uncreated.remove(&replica);
             }
             let term = self.terms.entry(*id).or_default();
             *term = views.iter().map(|view| view.term).fold(*term, u64::max);
@@ -45,7 +53,9 @@ impl Agreement {
                     return Some(format!("the topology has dropped {replica}, a voter of {id:?}"));
                 }
                 let mut placements = nodes(world).map(|running| running.replicas.placement());
-                if placements.any(|placed| placed.this == *node && placed.replica_here(*id) != Some(*replica))
+                if !self.uncreated.contains(replica)
+                    && placements
+                        .any(|placed| placed.this == *node && placed.replica_here(*id) != Some(*replica))
                 {
                     return Some(format!("node {node} has erased {replica}, a voter of {id:?}"));
                 }
