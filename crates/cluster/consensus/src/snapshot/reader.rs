@@ -13,7 +13,7 @@ use crate::machine::Subject;
 const READ_BYTES: u64 = crate::network::CHUNK_BYTES_MAX as u64;
 
 /// Maximum size of a manifest's head and of one section, so that a corrupt length cannot cause an unbounded allocation.
-/// A section of this size describes about 100 GB of rows.
+/// A section of this size describes about 25 GB of rows.
 const FIELD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// An open manifest. It stays readable after a newer one has taken its name.

@@ -92,7 +92,7 @@ fn damaged_parts_are_written_again() {
 fn sparse_packs_are_emptied_while_their_subject_keeps_changing() {
     let replica = Replica::with_large_subject();
     let first_pack = replica.files()[1].clone();
-    // Each round leaves a few more parts alone for good, which would keep every pack.
+    // Each round leaves a few more parts permanently unchanged, which would keep every pack.
     for round in 2..14_u8 {
         let keys = u32::from(round) * 100..ROWS * 3 / 4;
         replica.put(round.into(), keys.map(|key| key * 2), [round; ROW_BYTES]);
