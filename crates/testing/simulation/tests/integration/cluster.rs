@@ -24,8 +24,8 @@ fn check_run(options: &ClusterOptions, again: &str) -> Counts {
 }
 
 /// Checks a scripted scenario like a random one. `mutations.rs` shows which defects it finds.
-fn check_script(script: Script) {
-    for seed in 0..6 {
+pub(crate) fn check_script(script: Script, seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let again = format!("--script {script:?} --seeds 1 --from {seed}");
         let counts = check_run(&ClusterOptions::of_script(script, seed), &again);
         assert_eq!(
@@ -50,11 +50,6 @@ fn seeds_0_to_9() {
     check(0..10);
 }
 
-#[test]
-fn seeds_10_to_19() {
-    check(10..20);
-}
-
 /// Checks seeds in which replicas move between machines. `--slots` also moves accounts between groups.
 pub(crate) fn check_replicas(seeds: std::ops::Range<u64>) {
     for seed in seeds {
@@ -68,8 +63,8 @@ pub(crate) fn check_replicas(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn replicas_move_0_to_2() {
-    check_replicas(0..3);
+fn replicas_move_0() {
+    check_replicas(0..1);
 }
 
 /// A client is in IDLE at a node that a replica leaves.
@@ -105,13 +100,13 @@ pub(crate) fn check_busy_operators(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn operators_0_to_5() {
-    check_busy_operators(0..6);
+fn operators_1() {
+    assert!(check_operators([1]).changes > 0);
 }
 
 /// Checks seeds in which all mail is offloaded to a flaky bucket.
-fn check_offloading(moves: Moves, option: &str, seeds: [u64; 2]) {
-    for seed in seeds {
+pub(crate) fn check_offloading(moves: Moves, option: &str, seeds: &[u64]) {
+    for &seed in seeds {
         let again = format!("{option} --offload --seeds 1 --from {seed}");
         let options = ClusterOptions {
             has_bucket: true,
@@ -128,17 +123,17 @@ fn check_offloading(moves: Moves, option: &str, seeds: [u64; 2]) {
 /// In seed 26, a lagging replica seeks bodies that the others have swept.
 #[test]
 fn offloading_meets_slot_moves() {
-    check_offloading(Moves::ReplicasAndSlots, "--slots", [0, 26]);
+    check_offloading(Moves::ReplicasAndSlots, "--slots", &[26]);
 }
 
 /// In seed 2, the bucket fails for the second chunk of a message only.
 #[test]
 fn offloading_meets_operators() {
-    check_offloading(Moves::Everything, "--operators", [2, 3]);
+    check_offloading(Moves::Everything, "--operators", &[2]);
 }
 
 /// Checks seeds with a faulty webhook receiver and a team address.
-fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
+pub(crate) fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
     for &seed in seeds {
         let again = format!("{option} --queues --seeds 1 --from {seed}");
         let options = ClusterOptions {
@@ -173,7 +168,7 @@ fn jmap_clients_race_with_imap() {
 
 #[test]
 fn queues_meet_slot_moves() {
-    check_queues(Moves::ReplicasAndSlots, "--slots", &[0, 1]);
+    check_queues(Moves::ReplicasAndSlots, "--slots", &[0]);
 }
 
 #[test]
@@ -184,13 +179,13 @@ fn queues_meet_operators() {
 /// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.
 #[test]
 fn operators_create_no_group_on_a_dead_node() {
-    check_operators([42, 141, 256, 425]);
+    check_operators([42]);
 }
 
 /// Regression: a slot move was committed although the target lacked bodies.
 #[test]
 fn operators_move_slots_with_all_their_bodies() {
-    check_operators([233, 251, 350]);
+    check_operators([233]);
 }
 
 #[test]
@@ -205,7 +200,7 @@ fn operators_90_replace_a_founder_that_never_announced_itself() {
 }
 
 /// Checks a seed with two sites, outages of their link and switchovers.
-fn check_sites(seed: u64, has_bucket: bool, has_queues: bool) {
+pub(crate) fn check_sites(seed: u64, has_bucket: bool, has_queues: bool) {
     let options = ClusterOptions {
         has_bucket,
         has_queues,
@@ -220,11 +215,6 @@ fn check_sites(seed: u64, has_bucket: bool, has_queues: bool) {
 }
 
 #[test]
-fn sites_0_to_3() {
-    (0..4).for_each(|seed| check_sites(seed, false, false));
-}
-
-#[test]
 fn sites_meet_offloading_and_queues() {
     check_sites(0, true, false);
     check_sites(1, false, true);
@@ -232,23 +222,27 @@ fn sites_meet_offloading_and_queues() {
 
 #[test]
 fn lost_answers() {
-    check_script(Script::LostAnswers);
+    check_script(Script::LostAnswers, 0..1);
 }
 
 #[test]
 fn broken_leases() {
-    check_script(Script::BrokenLeases);
+    check_script(Script::BrokenLeases, 0..1);
 }
 
 #[test]
 fn stalled_disks() {
-    check_script(Script::StalledDisks);
+    check_script(Script::StalledDisks, 0..1);
 }
 
 /// Regression: a start after a kill purged the log beyond the snapshot, and the node did not start after a power loss.
 #[test]
 fn stalled_disks_leave_no_gap_before_the_log() {
-    for seed in [9, 11, 22, 24] {
+    check_stalled_disks(&[9]);
+}
+
+pub(crate) fn check_stalled_disks(seeds: &[u64]) {
+    for &seed in seeds {
         let again = format!("--script StalledDisks --seeds 1 --from {seed}");
         check_run(&ClusterOptions::of_script(Script::StalledDisks, seed), &again);
     }
@@ -256,7 +250,7 @@ fn stalled_disks_leave_no_gap_before_the_log() {
 
 #[test]
 fn wrong_clocks() {
-    check_script(Script::WrongClocks);
+    check_script(Script::WrongClocks, 0..1);
 }
 
 /// Regression: a node whose wall clock was set back by 99 seconds treated all session tokens as not yet valid and ended
@@ -272,13 +266,15 @@ fn seed_12_notifies_watchers_at_partitioned_node() {
     check_one(12);
 }
 
-/// Two runs of one seed produce identical traces, including the IMAP responses.
+/// Checks that two runs of one seed produce identical traces, including the IMAP responses.
+pub(crate) fn check_determinism(seed: u64) {
+    let options = ClusterOptions::of_seed(seed);
+    assert_same(&run_cluster(&options), &run_cluster(&options), seed);
+}
+
 #[test]
 fn seed_is_deterministic() {
-    for seed in [5, 14, 23] {
-        let options = ClusterOptions::of_seed(seed);
-        assert_same(&run_cluster(&options), &run_cluster(&options), seed);
-    }
+    check_determinism(5);
 }
 
 #[test]

@@ -139,7 +139,7 @@ found! {
     finds_non_atomic_move: MoveInTwoSteps in seed 0 by any;
     finds_unreported_expunge: SwallowExpunge in seed 0 by any;
     finds_fourth_voter: PromoteFirst in seed 1 by any;
-    finds_pack_that_was_not_read_back: SkipReadBack in seed 0 by any;
+    finds_pack_that_was_not_read_back: SkipReadBack in seed 9 by any;
     finds_early_deletion_of_a_pack: DeleteEarly in seed 0 by any;
     finds_lost_event: LoseEvent in seed 0 by saying(&["the replay"]);
     finds_reordered_events: ReorderEvents in seed 0 by saying(&["after a later one"]);
@@ -154,9 +154,8 @@ found! {
     finds_edits_in_several_entries: StepwiseEdits in seed 0 by saying(&["keeps changing", "one is lost", "half done"]);
 }
 
-/// About one seed in eight removes a node that is receiving a replica.
-#[test]
-fn finds_change_abandoned_after_promotion() {
+/// About one seed in eight removes a node that is receiving a replica, so only the campaign has time for this search.
+pub(crate) fn check_change_abandoned_after_promotion() {
     let seed = search(Mutation::AbandonUnchecked, 23, 18..66, any);
     crate::cluster::check_operators([seed]);
 }

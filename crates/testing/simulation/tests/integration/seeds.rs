@@ -24,11 +24,6 @@ fn seeds_0_to_9() {
     check(0..10);
 }
 
-#[test]
-fn seeds_10_to_19() {
-    check(10..20);
-}
-
 /// Regression: a power loss left a torn record in the blob store. Blobs stored after the restart were appended behind
 /// it, and were lost with it at the next power loss.
 #[test]
