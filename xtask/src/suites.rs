@@ -80,10 +80,7 @@ pub fn everything(root: &Path) -> Result<()> {
         return summarise(outcomes);
     }
     let servers = system_test_servers(root)?;
-    outcomes.extend(run_pages(root, &servers)?);
-    if !outcomes.iter().all(Outcome::has_passed) {
-        return summarise(outcomes);
-    }
+    let [manual, runbooks] = page_stages(root, &servers)?;
     let mut system = stage(root, &format!("package(cluster-tests) - ({PAGES})"), cpus() + 1)?;
     system.envs(servers);
     let rendering = rendering_files(root)?;
@@ -96,7 +93,7 @@ pub fn everything(root: &Path) -> Result<()> {
         anyhow::Ok(command)
     });
     // Suites that depend on real time take turns, and mostly wait. The others use the CPU time that they leave.
-    let real_time = [("system tests", system), ("deployment", deploy)];
+    let real_time = [manual, runbooks, ("system tests", system), ("deployment", deploy)];
     let background = [
         ("simulation, in the background", simulation?),
         ("crates, in the background", crates?),
@@ -151,7 +148,11 @@ pub fn campaign_seeds(root: &Path) -> Result<Command> {
 
 /// Executes the pages of the manual and the runbooks.
 pub fn pages(root: &Path) -> Result<()> {
-    summarise(run_pages(root, &system_test_servers(root)?)?)
+    summarise(
+        page_stages(root, &system_test_servers(root)?)?
+            .map(Outcome::of)
+            .into(),
+    )
 }
 
 /// Returns whether `.ci/install` has installed what the system tests need.
@@ -166,11 +167,10 @@ fn rendering_files(root: &Path) -> Result<Vec<String>> {
     Ok(files.lines().filter(renders).map(str::to_owned).collect())
 }
 
-fn run_pages(root: &Path, servers: &[(&'static str, PathBuf); 2]) -> Result<Vec<Outcome>> {
+fn page_stages(root: &Path, servers: &[(&'static str, PathBuf); 2]) -> Result<[(&'static str, Command); 2]> {
     let mut manual = stage(root, PAGES, 1)?;
     manual.envs(servers.clone());
-    let stages = [("manual", manual), ("runbooks", pytest(root, &PAGE_FILES, &[])?)];
-    Ok(stages.map(Outcome::of).into())
+    Ok([("manual", manual), ("runbooks", pytest(root, &PAGE_FILES, &[])?)])
 }
 
 /// Returns a runner for a nextest filter that reports the time of each test.

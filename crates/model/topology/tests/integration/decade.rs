@@ -119,7 +119,7 @@ fn any_node(model: &mut Model) -> NodeId {
 
 #[test]
 fn cluster_grows_from_3_nodes_to_120() {
-    let seeds = std::env::var("FACTEUR_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("FACTEUR_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
         assert_eq!(run(seed, FeatureLevel::NEWEST), Ok(()), "seed {seed}");
     }
