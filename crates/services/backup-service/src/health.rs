@@ -81,7 +81,20 @@ pub(crate) struct Failures {
     pub(crate) accounts: Option<String>,
     /// Bodies are missing from the backup, until a run of all accounts finds them.
     pub(crate) bodies: Option<String>,
+    /// How many runs in a row have lacked bodies.
+    pub(crate) incomplete_runs: u32,
     pub(crate) pruning: Option<&'static str>,
+}
+
+impl Failures {
+    pub(crate) fn end_run(&mut self, lacking_bodies: u64) {
+        self.bodies = crate::requests::lacking_bodies(lacking_bodies);
+        self.incomplete_runs = if lacking_bodies > 0 {
+            self.incomplete_runs + 1
+        } else {
+            0
+        };
+    }
 }
 
 impl BackupAgent {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{LogArchive, Scope};
@@ -19,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use topology::Epoch;
 
 use crate::agent::{BackupAgent, GroupBackup};
-use crate::requests::{RequestedScope, lacking_bodies};
+use crate::requests::RequestedScope;
 
 /// How often entries are read from the logs. Short enough to precede a purge, however busy a group is.
 const TAKE_INTERVAL: Duration = Duration::from_secs(2);
@@ -29,8 +28,8 @@ pub(crate) const CONCURRENT_GROUPS_MAX: usize = 8;
 const RUN_INTERVAL: Duration = Duration::from_secs(10);
 /// Backoff after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(30);
-/// Interval between runs while the backup lacks bodies, unless the configured one is shorter.
-const INCOMPLETE_INTERVAL: Duration = Duration::from_hours(1);
+/// While the backup lacks bodies, the interval between runs doubles from [`RETRY_BACKOFF`] to this.
+const INCOMPLETE_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// Interval between prunes.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(20);
 const PRUNING_SUSPENDED: &str =
@@ -290,15 +289,21 @@ impl BackupAgent {
             "completed a backup run of all accounts of a group"
         );
         group.times.lock().run = run.ended;
-        group.failures.lock().bodies = lacking_bodies(progress.lacking_bodies.load(Ordering::Relaxed));
+        // The lock keeps out a log file that lacks bodies which this run was too early to see.
+        let archive = group.archive.lock().await;
+        let lacking = files.lacking_bodies(line).await?;
+        group.failures.lock().end_run(lacking);
+        drop(archive);
         self.prune_backup(&files, group).await
     }
 
     fn run_interval(&self, group: &GroupBackup) -> Duration {
-        match group.failures.lock().bodies.is_some() {
-            true => self.options.interval.min(INCOMPLETE_INTERVAL),
-            false => self.options.interval,
+        let failures = group.failures.lock();
+        if failures.bodies.is_none() {
+            return self.options.interval;
         }
+        let backoff = RETRY_BACKOFF.saturating_mul(2_u32.saturating_pow(failures.incomplete_runs));
+        backoff.min(INCOMPLETE_INTERVAL_MAX).min(self.options.interval)
     }
 
     async fn prune_backup(&self, files: &backup::GroupFiles, group: &GroupBackup) -> backup::Result<()> {

@@ -66,7 +66,10 @@ impl BackupService {
     #[must_use]
     pub fn new(node: impl AsRef<NodeBackups>, router: AccountRouter) -> Self {
         let backups = node.as_ref().clone();
-        Self { backups, router }
+        Self {
+            backups,
+            router: router.for_restores(),
+        }
     }
 
     /// Includes the groups without slots: until one is saved, a restore finds the accounts that it had in an abandoned history.

@@ -92,6 +92,7 @@ impl LogArchive {
             {
                 return Ok(Self {
                     moved_in: moved_in(source).await?,
+                    lacking_bodies: files.lacking_bodies(line).await?,
                     ..Self::new(files, line, end, last_run)
                 });
             }
@@ -277,7 +278,9 @@ impl LogArchive {
             time: self.time,
         };
         let (line, packs): (_, Vec<_>) = (self.line, written.packs.iter().map(|pack| pack.id).collect());
-        let bytes = self.extend_timeline(name, &packs, source).await?;
+        let bytes = self
+            .extend_timeline(name, &packs, lacking.len() as u64, source)
+            .await?;
         // A previous leader may still be saving or pruning. This also holds for the first write, which follows a handover.
         let runs = self.files.runs(line).await?;
         self.is_contended |= runs != self.listed_runs;
@@ -313,10 +316,19 @@ impl LogArchive {
         &mut self,
         name: SegmentName,
         packs: &[FileId],
+        lacking_bodies: u64,
         source: &dyn Source,
     ) -> Result<u64> {
         let Self { files, line, .. } = &*self;
         let mut checked = files.check_log_end(*line, self.last_segment, source).await?;
+        // Before the file, because a leader that finds the file reads none of its bodies again.
+        if lacking_bodies > 0 {
+            files
+                .update_manifest(source.last_group(), |manifest| {
+                    manifest.set_lacking_bodies(*line, name.last.index, lacking_bodies)
+                })
+                .await?;
+        }
         let bytes = files.put_segment(*line, &name, &self.buffer, packs).await?;
         loop {
             let mut newer = None;

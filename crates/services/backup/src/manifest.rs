@@ -34,6 +34,10 @@ struct WireTimeline {
     runs: Vec<String>,
     #[prost(string, repeated, tag = "3")]
     log_ends: Vec<String>,
+    #[prost(uint64, tag = "4")]
+    lacking_bodies: u64,
+    #[prost(uint64, tag = "5")]
+    lacking_at: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -48,6 +52,10 @@ pub(crate) struct RecordedTimeline {
     pub(crate) runs: BTreeSet<RunName>,
     /// The first and the last log file. The indexes in their names reveal a gap in between.
     pub(crate) log_ends: Vec<SegmentName>,
+    /// How many bodies the last incomplete run or log file could not read. It tells the group's next leader to try again.
+    pub(crate) lacking_bodies: u64,
+    /// The log index from which a run covers those bodies.
+    lacking_at: u64,
 }
 
 impl Manifest {
@@ -57,6 +65,18 @@ impl Manifest {
 
     pub(crate) fn add_run(&mut self, line: Timeline, run: RunName) {
         self.lines.entry(line).or_default().runs.insert(run);
+    }
+
+    /// Records how many bodies the state at a log index lacks. An earlier state says nothing about the bodies of a later one.
+    pub(crate) fn set_lacking_bodies(&mut self, line: Timeline, index: u64, count: u64) {
+        let recorded = self.lines.entry(line).or_default();
+        if count > 0 {
+            recorded.lacking_bodies = count;
+            recorded.lacking_at = recorded.lacking_at.max(index);
+        } else if index >= recorded.lacking_at {
+            recorded.lacking_bodies = 0;
+            recorded.lacking_at = 0;
+        }
     }
 
     pub(crate) fn add_segment(&mut self, line: Timeline, segment: SegmentName) {
@@ -89,7 +109,8 @@ impl Manifest {
         for (line, segment) in kept {
             self.add_segment(*line, *segment);
         }
-        self.lines.retain(|_, line| *line != RecordedTimeline::default());
+        self.lines
+            .retain(|_, line| !line.runs.is_empty() || !line.log_ends.is_empty());
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -97,6 +118,8 @@ impl Manifest {
             line: line.to_string(),
             runs: recorded.runs.iter().map(ToString::to_string).collect(),
             log_ends: recorded.log_ends.iter().map(ToString::to_string).collect(),
+            lacking_bodies: recorded.lacking_bodies,
+            lacking_at: recorded.lacking_at,
         });
         let wire = WireManifest {
             last_group: self.last_group,
@@ -113,6 +136,8 @@ impl Manifest {
             let recorded = RecordedTimeline {
                 runs: runs.collect::<Option<_>>()?,
                 log_ends: log_ends.collect::<Option<_>>()?,
+                lacking_bodies: wire.lacking_bodies,
+                lacking_at: wire.lacking_at,
             };
             Some((Timeline::parse(&wire.line)?, recorded))
         });
@@ -128,6 +153,17 @@ impl GroupFiles {
         let (_, frames) = file::read((self.key(), Kind::Manifest), MANIFEST, self.get(MANIFEST).await?)?;
         let manifest = frames.first().and_then(|frame| Manifest::decode(frame));
         manifest.ok_or_else(|| Error::damaged(MANIFEST, "content"))
+    }
+
+    /// Returns how many bodies a timeline was last found to lack; zero once a run has saved all.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn lacking_bodies(&self, line: Timeline) -> Result<u64> {
+        match self.manifest().await {
+            Err(error) if error.is_loss() => Ok(0),
+            manifest => Ok(manifest?.lines.get(&line).map_or(0, |line| line.lacking_bodies)),
+        }
     }
 
     /// Changes the manifest. A missing or damaged one is rebuilt from a listing if `last_group` is given, and else left so.

@@ -127,8 +127,13 @@ impl GroupFiles {
             self.check_writer().await?;
             self.check_log_end(line, None, source).await?;
             self.put_run(line, &name, &run).await?;
-            self.update_manifest(source.last_group(), |manifest| manifest.add_run(line, name))
-                .await?;
+            self.update_manifest(source.last_group(), |manifest| {
+                manifest.add_run(line, name);
+                if name.is_complete {
+                    manifest.set_lacking_bodies(line, from.index, run.lost);
+                }
+            })
+            .await?;
             return Ok((name, bytes));
         }
     }

@@ -32,7 +32,7 @@ const RESTORES_MAX: usize = 2;
 /// A restore begins while slots move, or else after this pause.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// Longer than a backup pauses after a failure.
-pub(crate) const SAVE_TIME: Duration = Duration::from_secs(45);
+pub(crate) const SAVE_TIME: Duration = Duration::from_secs(140);
 
 /// The flags and the content of an account's messages, by mailbox and UID.
 type Dump = BTreeMap<(MailboxName, Uid), (NamedFlags, Option<BlobId>)>;
@@ -110,17 +110,9 @@ impl Restores {
         }
     }
 
-    /// Checks a cluster that has been at rest for [`SAVE_TIME`]. The schedule must have saved everything, except bodies that a node
-    /// has reported as unreadable. Those wait an hour for the next run, which is requested instead.
+    /// Checks a cluster that has been at rest for [`SAVE_TIME`]. The schedule must have saved everything.
     pub(crate) async fn verify(mut self, fixture: &Fixture) -> Result<(), StoreError> {
         let world = &fixture.world;
-        let lacks_bodies = fixture
-            .history
-            .lock()
-            .has_logged("failed to back up a message body");
-        if lacks_bodies {
-            back_up(world).await?;
-        }
         let steps: Vec<_> = service(world)?
             .backup_verify(None, None)
             .await?

@@ -183,11 +183,6 @@ impl History {
         self.accounts.insert(account, begun);
     }
 
-    /// Returns whether a line of the trace contains this text.
-    pub(crate) fn has_logged(&self, text: &str) -> bool {
-        self.trace.iter().any(|line| line.contains(text))
-    }
-
     /// Adds a line to the trace.
     pub fn log(&mut self, what: impl AsRef<str>) {
         let line = format!("{:>8} {}", self.origin.elapsed().as_millis(), what.as_ref());

@@ -158,6 +158,27 @@ fn body_that_was_unreadable_is_counted_and_saved_later() {
 }
 
 #[test]
+fn next_leader_knows_of_unreadable_bodies_until_a_run_saves_them() {
+    block_on(async {
+        let mut site = Site::new(30).await;
+        let known_to_next_leader = async |site: &Site| {
+            let archive = crate::LogArchive::open(site.files.clone(), &site.replica).await;
+            archive.expect("opened").take_lacking_bodies()
+        };
+        let mail = Operation::Append("elsewhere".to_owned(), 1);
+        site.replica.act(account(1), &mail);
+        site.replica.lose(b"elsewhere");
+        site.write_log().await;
+        assert_eq!(known_to_next_leader(&site).await, 1);
+        site.run().await;
+        assert_eq!(known_to_next_leader(&site).await, 1);
+        site.replica.act(account(2), &mail);
+        site.run().await;
+        assert_eq!(known_to_next_leader(&site).await, 0);
+    });
+}
+
+#[test]
 fn half_restored_account_is_a_fault_until_its_restore_ends() {
     block_on(async {
         let mut site = Site::new(30).await;
