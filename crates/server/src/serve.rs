@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -74,6 +74,8 @@ pub struct ServeOptions<'a> {
 ///
 /// Returns the cause of a failed startup or of an abnormal exit.
 pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
+    // Linux no longer reports the path once a package upgrade has replaced the file.
+    let program = std::env::current_exe();
     let settings = (inputs.load_settings)()?;
     options::check(&settings)?;
     let runtime = runtime(&settings)?;
@@ -86,7 +88,7 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
     observability::flush_log();
     outcome.map_err(|failure| {
         if failure.restarts() {
-            restart(failure)
+            restart(program, failure)
         } else {
             failure
         }
@@ -94,8 +96,8 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
 }
 
 /// Replaces this process with a new one, which keeps its ID, so that no supervisor is needed. Returns only if that fails.
-fn restart(reason: Failure) -> Failure {
-    let error = match std::env::current_exe() {
+fn restart(program: std::io::Result<PathBuf>, reason: Failure) -> Failure {
+    let error = match program {
         Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
         Err(error) => error,
     };
