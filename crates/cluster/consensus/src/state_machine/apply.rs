@@ -133,7 +133,7 @@ impl Applier {
 
     /// Sets the threshold for the next snapshot. A large snapshot raises it, so that a few large, busy accounts are not
     /// read repeatedly to purge a little log.
-    pub(crate) fn snapshot_wrote(&self, bytes: u64) {
+    pub(crate) fn record_snapshot_bytes(&self, bytes: u64) {
         let due = &self.snapshot_due;
         let bytes_max = due.bytes_min.saturating_mul(SNAPSHOT_DELAY_FACTOR_MAX);
         due.bytes_due

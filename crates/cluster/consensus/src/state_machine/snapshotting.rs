@@ -85,7 +85,7 @@ impl StateMachine {
                     reused_bytes,
                     "wrote a snapshot"
                 );
-                self.applier.snapshot_wrote(bytes + reused_bytes);
+                self.applier.record_snapshot_bytes(bytes + reused_bytes);
                 return Ok(stored);
             }
             build = rest;
