@@ -1,5 +1,6 @@
 //! A server that was reverted to a snapshot gets back what its backup knows.
 
+mod disasters;
 mod job;
 mod mailboxes;
 mod model;
@@ -100,6 +101,19 @@ fn revert_and<T>(
     without_backup(backups, || {
         server.restart();
         act(server)
+    })
+}
+
+/// Gives [`NEW`] to somebody else on a reverted server that cannot know of its revert. Returns that state.
+fn with_address_taken(server: &mut Server, snapshot: &Scratch, backups: &Scratch) -> Scratch {
+    server.stop();
+    restore(server, snapshot);
+    without_backup(backups, || {
+        server.restart();
+        add(server, NEW);
+        let taken = take_snapshot(server);
+        server.stop();
+        taken
     })
 }
 
@@ -278,9 +292,9 @@ fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     );
     let passwd = format!("account passwd {both} --password-stdin");
     with_input(&server, &passwd, "abandoned password");
+    let snapshot = with_address_taken(&mut server, &snapshot, &scratch);
     revert_and(&mut server, &snapshot, &scratch, |server| {
         with_input(server, &passwd, "present password");
-        add(server, NEW);
         run(server, &format!("account remove {purged} --keep 0s --yes"));
         run(server, &format!("account remove {removed} --yes"));
         run(server, &format!("quota set {ALICE} --messages 1"));
@@ -503,8 +517,28 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
     server.stop();
     let before = runs();
     // The taken address keeps the catch-up open.
-    revert_and(&mut server, &snapshot, &scratch, |server| add(server, NEW));
+    let snapshot = with_address_taken(&mut server, &snapshot, &scratch);
+    revert(&mut server, &snapshot);
     catch_up(&server, 70);
+    std::thread::scope(|scope| {
+        for command in [
+            "account add % --password-stdin",
+            "alias add bob@example.org %",
+            "account rename bob@example.org %",
+            "team add % bob@example.org",
+            "account proxy % --to 127.0.0.1",
+        ] {
+            let server = &server;
+            scope.spawn(move || {
+                let ended = server.administer(
+                    &Vec::from_iter(command.replace('%', ALIAS).split(' ')),
+                    "a new password",
+                );
+                assert!(ended.errors.contains("may have an owner"), "{ended}");
+            });
+        }
+    });
+    add(&server, "unrelated@example.org");
     assert!(
         deliver(&server, "team@example.org", "early") < 500,
         "its member has yet to return"

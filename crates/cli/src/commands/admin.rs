@@ -2,6 +2,7 @@
 //! describe.
 
 use std::io::{self, IsTerminal};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -23,6 +24,16 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
     let run = Path::new(RUNTIME_DIRECTORY);
     let file = arguments.config.as_deref();
     let socket = socket_discovery::socket(run, file, &settings);
+    let connection = &command.common().connection;
+    let has_target = connection.server.is_some() || connection.socket.is_some();
+    if !has_target
+        && let Some(fence) = fence(&settings.server.data_dir)
+        && UnixStream::connect(&socket).is_err()
+    {
+        output::print_error("the server on this machine has stopped itself:");
+        fence.report();
+        return Ok(admin_cli::Exit::Unavailable.into());
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.or_exit(Exit::Software, "runtime")?;
     let mut console = Console {
@@ -33,28 +44,20 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
         bars: io::stderr().is_terminal(),
     };
     let exit = runtime.block_on(admin_cli::run(command, &socket, &mut console));
-    let connection = &command.common().connection;
     let is_unreachable = exit == admin_cli::Exit::Unavailable && file.is_none();
-    let has_target = connection.server.is_some() || connection.socket.is_some();
     if let Some(file) = socket_discovery::settings_file(run).filter(|_| is_unreachable && !has_target) {
         let file = file.display();
         output::print_error(&format!(
             "to reach the service on this machine, pass --config {file}"
         ));
     }
-    if exit == admin_cli::Exit::Unavailable && !has_target {
-        explain_fence(&settings.server.data_dir);
-    }
     Ok(exit.into())
 }
 
 /// A fenced server has exited, so only its files can say why nobody answers.
-fn explain_fence(data_dir: &Path) {
+fn fence(data_dir: &Path) -> Option<Failure> {
     let disk = disk::RealDisk::unlocked(data_dir);
-    let Ok(Some(contradiction)) = replicas::recorded_contradiction(&disk) else {
-        return;
-    };
+    let contradiction = replicas::recorded_contradiction(&disk).ok()??;
     let known = replicas::persisted_topology(&disk).ok().flatten();
-    output::print_error("the server on this machine has stopped itself:");
-    server::compose::fence_failure(contradiction, known.as_ref()).report();
+    Some(server::compose::fence_failure(contradiction, known.as_ref()))
 }

@@ -17,6 +17,8 @@ pub struct Deferral {
     addresses: Option<BTreeSet<Address>>,
     domains: Option<BTreeSet<DomainName>>,
     holds_backends: bool,
+    /// Whether a job is going to bring the addresses back.
+    is_merging: bool,
 }
 
 impl Default for Deferral {
@@ -25,6 +27,7 @@ impl Default for Deferral {
             addresses: Some(BTreeSet::new()),
             domains: Some(BTreeSet::new()),
             holds_backends: false,
+            is_merging: false,
         }
     }
 }
@@ -42,6 +45,7 @@ impl Deferral {
         let is_listed =
             !state.may_lack_accounts() || (lists_domains && awaited.domains.len() <= Awaited::DOMAINS_MAX);
         Self {
+            is_merging: state.job.is_enabled() && !state.forks.is_empty() && !state.has_yielded,
             // The abandoned history may have cut an account over.
             holds_backends: state.job.is_enabled()
                 && !state.forks.is_empty()
@@ -70,6 +74,12 @@ impl Deferral {
     /// Otherwise.
     pub fn check_address(&self, address: &Address) -> Result<(), StoreError> {
         self.check_addresses([address.as_str()].into_iter().flat_map(Address::candidates))
+    }
+
+    /// Returns whether the catch-up may give this address back to its owner, so that nobody else may take it.
+    #[must_use]
+    pub fn reserves(&self, address: &Address) -> bool {
+        self.is_merging && self.check_address(address).is_err()
     }
 
     /// Checks that a domain may not return.

@@ -32,6 +32,7 @@ pub struct AccountRouter {
     pub(crate) agent: Agent,
     /// Who that is, for the history.
     pub(crate) cause: Option<Arc<Attribution>>,
+    pub(crate) is_restoring: bool,
 }
 
 #[derive(Clone)]
@@ -55,6 +56,7 @@ impl AccountRouter {
             rules: Arc::new(rules),
             agent: Agent::default(),
             cause: None,
+            is_restoring: false,
         }
     }
 
@@ -87,6 +89,15 @@ impl AccountRouter {
         Self {
             agent,
             ..self.clone()
+        }
+    }
+
+    /// Returns one that may assign the addresses which the cluster awaits from its backup.
+    #[must_use]
+    pub fn for_restores(self) -> Self {
+        Self {
+            is_restoring: true,
+            ..self
         }
     }
 

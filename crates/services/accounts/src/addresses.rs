@@ -7,6 +7,7 @@
 //! releases the old one last, so both reach the account in between.
 
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use mailstore::account::{Account, AccountState, NewAccount};
 use mailstore::address::{Address, AddressRecord, AddressState};
@@ -32,6 +33,13 @@ const NEW_ADDRESS_BYTES_MAX: usize = 254;
 
 /// Number of bytes of an account id that an idempotency key determines.
 const KEYED_ID_BYTES: usize = 8;
+
+/// How long a new address waits for a catch-up. One that has nothing to merge ends sooner.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAY_RETURN: StoreError = StoreError::unavailable(
+    "the backup may have an owner of this address; try again after the catch-up, whose progress `facteur doctor` shows",
+);
 
 /// The state from which `account add` starts.
 pub(crate) enum AccountCreation {
@@ -86,6 +94,18 @@ impl AccountRouter {
             true => Err(Rejection::UnusableAddress),
             false => check_new_address(address),
         }
+    }
+
+    /// Refuses an address that a catch-up may bring back, because its new holder would get the owner's mail.
+    pub(crate) async fn check_not_reserved(&self, address: &Address) -> Result<(), StoreError> {
+        let released = async {
+            while !self.is_restoring && self.deferral().reserves(address) {
+                tokio::time::sleep(CATCH_UP_POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(CATCH_UP_WAIT_MAX, released)
+            .await
+            .or(Err(MAY_RETURN))
     }
 
     pub(crate) async fn propose_address(

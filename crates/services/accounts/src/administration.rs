@@ -57,6 +57,7 @@ impl Administration for AccountRouter {
             login_rules,
             idempotency_key,
         } = add;
+        self.check_not_reserved(&address).await?;
         let key = idempotency_key.as_deref();
         let addition = match key {
             None => self.prepare_creation(&address).await?,
@@ -148,6 +149,7 @@ impl Administration for AccountRouter {
         let before = self.stored_account(selector).await?;
         if address != before.account.address {
             self.check_new_login(&address)?;
+            self.check_not_reserved(&address).await?;
         }
         self.check_not_imposed(&before, true).await?;
         if !keeps_links {
@@ -169,6 +171,7 @@ impl Administration for AccountRouter {
 
     async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError> {
         check_new_address(&alias)?;
+        self.check_not_reserved(&alias).await?;
         self.add_alias(account, alias).await
     }
 

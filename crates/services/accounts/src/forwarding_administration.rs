@@ -24,6 +24,7 @@ use crate::targets::{FoundTarget, Reach};
 impl ForwardingAdministration for AccountRouter {
     async fn team_add(&self, address: Address, targets: Targets) -> Result<AccountId, StoreError> {
         check_new_address(&address)?;
+        self.check_not_reserved(&address).await?;
         if targets.is_empty() {
             return Err(ForwardingError::NoTargets.into());
         }

@@ -21,6 +21,7 @@ impl AccountRouter {
             match self.prepare_creation(address).await {
                 Ok(addition) => {
                     self.check_new_login(address)?;
+                    self.check_not_reserved(address).await?;
                     let new = NewAccount {
                         address: address.clone(),
                         credentials: Credentials::default(),

@@ -16,7 +16,7 @@ fn run_all(server: &Server, commands: &str) -> String {
 }
 
 /// Returns the EMAILIDs, which are also the UIDLs, and the THREADIDs of an INBOX.
-fn identities(server: &Server, user: &str) -> Vec<String> {
+pub(super) fn identities(server: &Server, user: &str) -> Vec<String> {
     let mut client = Imap::login_as(server.access(), user);
     client.ok("EXAMINE INBOX");
     let fetched = client.ok("FETCH 1:* (EMAILID THREADID)").lines().join("\n");

@@ -25,7 +25,7 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let fix = match voters.find(|node| !state.is_reachable(*node)) {
         Some(node) => cluster.node_process(node).start(
             format!("Start the unreachable nodes with their existing data directories, or repair the network between them. \
-             Do not replace a node now. Only if their data is lost for good, {}", crate::remedy(&state.topology, |node| state.is_reachable(node)).advice),
+             Do not replace a node now. Only if their data is permanently lost, {}", crate::remedy(&state.topology, |node| state.is_reachable(node)).advice),
         ),
         None => Fix::new(
             "An election takes a few seconds. If this persists, check the network between the voters.",

@@ -279,7 +279,8 @@ fn add_extras(extras: AccountExtras, is_withheld: impl Fn(&ScriptName) -> bool, 
         ));
     }
     for name in subscriptions {
-        let (what, subscribed) = (Setting::Subscription(name.clone()), true);
+        let what = Setting::Subscription(name.clone());
+        let subscribed = true;
         let subscribe = MailboxCommand::Subscribe { name, subscribed };
         parts.push(change(what, Command::Mailbox(subscribe)));
     }

@@ -305,10 +305,12 @@ impl Restorer {
                 .flat_map(|known| known.api_tokens.values())
                 .map(|token| token.name.as_str()),
         );
-        report.note(&match valid.is_empty() {
-            true => "API tokens are not in the backup; create those that were added since the fork again".to_owned(),
-            false => format!("API tokens are not in the backup, so these work even if they were revoked since the fork: {}", valid.join(", ")),
-        });
+        if valid.is_empty() {
+            report
+                .note("API tokens are not in the backup; create those that were added since the fork again");
+        } else {
+            report.note(&format!("API tokens are not in the backup, so these work even if they were revoked since the fork: {}", valid.join(", ")));
+        }
         Ok(())
     }
 }

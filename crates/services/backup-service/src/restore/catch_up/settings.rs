@@ -56,7 +56,7 @@ impl CatchUp<'_> {
             if has_same_password(rows, &sides.saved.state.rows)? {
                 abandoned.insert(Setting::Password, password.clone());
             }
-            // A restore begins the versions anew, so only those of the state that it restored can be compared.
+            // A restore resets the versions, so only those of the state that it restored can be compared.
             let later = sides.restored.unwrap_or(&target.rows);
             if has_same_password(rows, later)?
                 && tables::account(later)?.credentials == tables::account(&target.rows)?.credentials
