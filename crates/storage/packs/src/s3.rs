@@ -15,6 +15,9 @@ use transport::{Route, Transport};
 
 pub use identity::{S3Credentials, S3Identity};
 
+/// The place of the bucket in a virtual-hosted endpoint.
+const BUCKET: &str = "{bucket}";
+
 /// A prefix in a bucket, and how to reach it.
 #[derive(Clone, Debug)]
 pub struct S3Location {
@@ -24,7 +27,7 @@ pub struct S3Location {
     pub prefix: String,
     /// Region of the bucket.
     pub region: String,
-    /// URL of the service; `None` for Amazon S3.
+    /// URL of the service; `None` for Amazon S3. With `{bucket}` in it, paths do not begin with the bucket.
     pub endpoint: Option<String>,
     /// CA certificates to trust in addition to the system's, PEM.
     pub ca_pem: Option<Vec<u8>>,
@@ -39,7 +42,9 @@ impl S3Location {
     pub(crate) fn open(&self) -> Result<Arc<dyn ObjectStore>> {
         let amazon = || format!("https://s3.{}.amazonaws.com", self.region);
         let endpoint = self.endpoint.clone().unwrap_or_else(amazon);
-        let bucket_url = format!("{}/{}", endpoint.trim_end_matches('/'), self.bucket);
+        let is_virtual_hosted = endpoint.contains(BUCKET);
+        let endpoint = endpoint.trim_end_matches('/').replace(BUCKET, &self.bucket);
+        let bucket_url = format!("{endpoint}/{}", self.bucket);
         if !is_url(&bucket_url) || !is_header_value(&self.region) {
             return Err(Error::InvalidDestination(
                 "the S3 endpoint, region or bucket name is not valid in a URL",
@@ -50,6 +55,7 @@ impl S3Location {
         let store = self
             .builder(transport)
             .with_endpoint(endpoint)
+            .with_virtual_hosted_style_request(is_virtual_hosted)
             .with_credentials(credentials)
             // The transport signs, after it has added the checksum.
             .with_skip_signature(true)
@@ -127,6 +133,45 @@ mod tests {
             }),
             stall_timeout: Duration::from_secs(1),
         }
+    }
+
+    #[tokio::test]
+    async fn bucket_is_in_the_host_or_in_the_path() {
+        use std::io::{BufRead, BufReader, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port = listener.local_addr().expect("its address").port();
+        let server = tokio::task::spawn_blocking(move || {
+            Vec::from_iter(listener.incoming().flatten().take(2).map(|mut stream| {
+                let head = Vec::from_iter(
+                    BufReader::new(&stream)
+                        .lines()
+                        .map_while(std::io::Result::ok)
+                        .take_while(|line| !line.is_empty()),
+                );
+                stream
+                    .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
+                    .expect("sent");
+                head[0].clone()
+            }))
+        });
+        for host in ["{bucket}.0.0.1", "127.0.0.1"] {
+            let location = S3Location {
+                bucket: "127".to_owned(),
+                endpoint: Some(format!("http://{host}:{port}/")),
+                stall_timeout: Duration::from_secs(120),
+                ..location()
+            };
+            let found = location
+                .open()
+                .expect("a store")
+                .get_opts(&"key".into(), Default::default())
+                .await;
+            assert!(matches!(found, Err(object_store::Error::NotFound { .. })));
+        }
+        assert_eq!(
+            server.await.expect("requests"),
+            ["GET /key HTTP/1.1", "GET /127/key HTTP/1.1"]
+        );
     }
 
     #[test]

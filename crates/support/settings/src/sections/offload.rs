@@ -23,6 +23,7 @@ section! {
         /// Maximum rate, per second, at which a storage node uploads, verifies and recalls mail. Clients' reads are not limited.
         bytes_per_second_max: ByteSize = "64MiB" in "64KiB" to "16GiB";
         /// URL of the S3 endpoint, such as "https://minio:9000"; Amazon S3 if empty.
+        /// For virtual-hosted addresses, write {bucket} in the host name, as in "https://{bucket}.s3.example.com".
         s3_endpoint: Option<String> = "";
         /// Region of the bucket.
         s3_region: String = "us-east-1";
