@@ -28,14 +28,24 @@ def connect() -> smtplib.SMTP:
     return session
 
 
-def offer(session: smtplib.SMTP, count: int = 1) -> None:
-    """Prints the reply codes for that many recipients."""
-    codes = [str(session.rcpt(os.environ["OTHER_USER"])[0]) for _ in range(count)]
-    sys.stdout.write(" ".join(codes) + "\n")
+def offer(session: smtplib.SMTP) -> None:
+    """Prints the reply code for a recipient."""
+    sys.stdout.write(f"{session.rcpt(os.environ['OTHER_USER'])[0]}\n")
 
 
+def send(count: int) -> int:
+    """Sends to that many recipients, and gives up at the first refusal, as mail programs do."""
+    with connect() as session:
+        for number in range(count):
+            code, _ = session.rcpt(os.environ["OTHER_USER"].replace("@", f"+{number}@"))
+            if code != 250:
+                return code
+        return session.data("Subject: hello\r\n\r\n")[0]
+
+
+sys.stdout.writelines(f"{send(count)}\n" for count in (3, 3, 6, 2))
 thief = connect()
-offer(thief, 3)
+offer(thief)
 account("sending-limit", "10")
 offer(thief)
 account("suspend")

@@ -57,7 +57,8 @@ impl Postfix {
         let log = scratch.join("maillog");
         let main = main_config(scratch.path(), access, listeners) + more;
         std::fs::write(config.join("main.cf"), main).expect("a file");
-        let master = master_config(smtp, submission, submissions);
+        let master = master_config(smtp, submission, submissions)
+            .replace("127.0.0.1:7724", &listeners.lookup.to_string());
         std::fs::write(config.join("master.cf"), master).expect("a file");
         Self {
             smtp,
@@ -79,6 +80,17 @@ impl Postfix {
             .arguments(["-c".as_ref(), self.config.as_os_str(), "stop".as_ref()])
             .succeed();
         self.process.wait();
+    }
+
+    /// Overrides a parameter of the submission service with STARTTLS, from the next start on.
+    ///
+    /// # Panics
+    /// If `postconf` fails.
+    pub fn set_for_submission(&self, assignment: &str) {
+        Program::new("postconf")
+            .arguments(["-c".as_ref(), self.config.as_os_str()])
+            .arguments(["-P", &format!("{}/inet/{assignment}", self.submission)])
+            .succeed();
     }
 
     /// Restarts it with the same queue and addresses.

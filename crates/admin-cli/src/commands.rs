@@ -24,6 +24,7 @@ mod quorum;
 pub(crate) mod quota;
 pub(crate) mod rename;
 pub(crate) mod restore;
+mod running_scripts;
 pub(crate) mod session;
 pub(crate) mod sieve;
 pub(crate) mod site;

@@ -41,5 +41,6 @@ mod stolen_account;
 mod swaks;
 mod terminal;
 mod thunderbird;
+mod true_reasons;
 mod unreadable;
 mod webhooks;

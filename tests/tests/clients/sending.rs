@@ -47,6 +47,7 @@ async fn send(connection: &mut dyn Connection, recipients: &[&str], message: &[u
         notify_owner: false,
         fallback: None,
         expansion: None,
+        submission: None,
     };
     let message = Message {
         mail: &mail,

@@ -8,25 +8,30 @@ use cluster_tests::{Scratch, Server, ServerOptions, binary};
 
 use crate::script;
 
-/// Case 220.
+/// Cases 220 and 249.
 #[test]
 fn postfix_asks_before_each_recipient() {
     let listeners = MtaListeners::choose();
-    let server = Server::start_with(listeners.enable(ServerOptions::default().set(
-        "jmap",
-        "recipients_per_hour_max",
-        "2",
-    )));
-    let postfix = Postfix::start_with(free_address(), server.access(), listeners, "");
-    let replies = script::python_script("stolen_submission.py", server.access(), &Scratch::new())
-        .arguments([postfix.submission.to_string()])
-        .arguments([binary::path()])
-        .arguments(["--config".into(), server.config_path()])
-        .succeed();
-    assert_eq!(
-        Vec::from_iter(replies.lines()),
-        ["250 250 450", "250", "550", "250", "421", "250"]
+    let server = Server::start_with(listeners.enable(ServerOptions::default()));
+    let mut postfix = Postfix::start_with(free_address(), server.access(), listeners, "");
+    let submit = |postfix: &Postfix| {
+        server.admin_ok(&["account", "sending-limit", ACCOUNTS[0], "5"]);
+        script::python_script("stolen_submission.py", server.access(), &Scratch::new())
+            .arguments([postfix.submission.to_string()])
+            .arguments([binary::path()])
+            .arguments(["--config".into(), server.config_path()])
+            .succeed()
+            .replace('\n', " ")
+    };
+    assert_eq!(submit(&postfix), "250 450 550 250 450 250 550 250 421 250 ");
+    // The master.cf of version 0.3.0 charges the refused message.
+    postfix.stop();
+    postfix.set_for_submission(
+        "smtpd_relay_restrictions=$facteur_sending_policy,permit_sasl_authenticated,reject",
     );
+    postfix.set_for_submission("smtpd_end_of_data_restrictions=");
+    postfix.restart();
+    assert_eq!(submit(&postfix), "250 450 450 450 450 250 550 250 421 250 ");
 }
 
 /// Case 218.

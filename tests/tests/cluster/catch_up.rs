@@ -5,6 +5,7 @@ mod job;
 mod mailboxes;
 mod model;
 pub(super) mod page;
+mod scheduled;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

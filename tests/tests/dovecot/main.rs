@@ -16,6 +16,7 @@ mod namespaces;
 mod same_behaviour;
 mod search;
 mod site_migration;
+mod sloppy_headers;
 
 use std::path::Path;
 

@@ -4,6 +4,7 @@ use clap::Args;
 use mailstore::AccountId;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
+use mailstore::pasted::naming_character;
 use mailstore::ports::AccountSelector;
 
 /// The account that a command operates on.
@@ -19,16 +20,15 @@ pub(crate) fn parse_address(text: &str) -> Result<Address, &'static str> {
 }
 
 /// Parses an address for a new account.
-pub(crate) fn parse_new_address(text: &str) -> Result<Address, &'static str> {
+pub(crate) fn parse_new_address(text: &str) -> Result<Address, String> {
     Address::for_new_account(parse_new_alias(text)?.as_str())
-        .ok_or("*@DOMAIN is a catch-all, not an account; add it with `facteur alias add`")
+        .ok_or("*@DOMAIN is a catch-all, not an account; add it with `facteur alias add`".to_owned())
 }
 
-pub(crate) fn parse_new_alias(text: &str) -> Result<Address, &'static str> {
-    Address::for_new_alias(text).ok_or(
+pub(crate) fn parse_new_alias(text: &str) -> Result<Address, String> {
+    Address::for_new_alias(text).ok_or_else(|| naming_character(
         "invalid account address: it may contain at most one @, which a host name must follow, and no spaces, \
-         quotes, brackets, commas, colons, backslashes or the path segments . and ..",
-    )
+         quotes, brackets, commas, colons, backslashes or the path segments . and ..", text))
 }
 
 /// Parses an account ID or address. An account whose address looks like an ID can only be selected by its ID.
@@ -45,6 +45,7 @@ pub(crate) fn parse_domain(text: &str) -> Result<DomainName, &'static str> {
     DomainName::parse(text).ok_or("expected a domain name such as example.org")
 }
 
-pub(crate) fn parse_target(text: &str) -> Result<Address, &'static str> {
-    mailstore::forwarding::parse_target(text).ok_or("expected a mail address such as anna@example.org")
+pub(crate) fn parse_target(text: &str) -> Result<Address, String> {
+    mailstore::forwarding::parse_target(text)
+        .ok_or_else(|| naming_character("expected a mail address such as anna@example.org", text))
 }

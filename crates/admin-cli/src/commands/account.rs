@@ -255,10 +255,15 @@ async fn restore(
     confirm(format, console, &format!("Restored {name}."))
 }
 
-/// Converts an error, adding the reason if the service rejected a password hash.
+/// Converts an error, adding the reason if the service rejected a password or its hash.
 pub(super) fn explain_secret_error(error: StoreError, secret: &SecretChange) -> CliError {
     if let (StoreError::Rejected(Rejection::Secret), SecretChange::Hash(hash)) = (&error, secret)
         && let Err(fault) = PasswordHash::parse_new(hash)
+    {
+        return CliError::Hash(fault);
+    }
+    if let (StoreError::Rejected(Rejection::Secret), SecretChange::Password(password)) = (&error, secret)
+        && let Err(fault) = sasl::check_new_password(password)
     {
         return CliError::Hash(fault);
     }

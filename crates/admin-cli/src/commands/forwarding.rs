@@ -11,6 +11,7 @@ use mailstore::target::TargetList;
 use mailstore::time::Timestamp;
 use serde_json::json;
 
+use super::running_scripts::RunningScripts;
 use super::team::{described, pending_note};
 use super::{invalid, named, read_text};
 use crate::arguments::addresses::{AccountArgument, parse_target};
@@ -114,7 +115,8 @@ pub(crate) async fn forward(
                     &json!({ "targets": list.targets, "pending": list.pending, "inactive": list.inactive, "keep_copy": forward.keeps_copy }),
                 ),
                 Format::Table if forward.targets.is_empty() => {
-                    writeln!(console.output, "{} has no forward.", named(account))
+                    let scripts = RunningScripts::of(account, service).await.note_on_forwarding();
+                    writeln!(console.output, "{} has no forward.{scripts}", named(account))
                 }
                 Format::Table => {
                     let copy = if forward.keeps_copy { "kept" } else { "not kept" };
@@ -130,14 +132,15 @@ pub(crate) async fn forward(
         }
     };
     service.forward_set(account, forward).await?;
+    let note = if matches!(command, ForwardCommand::Remove(_)) {
+        RunningScripts::of(account, service).await.note_on_forwarding()
+    } else {
+        pending_note(account, service).await
+    };
     confirm(
         format,
         console,
-        &format!(
-            "{done} the forward of {}.{}",
-            named(account),
-            pending_note(account, service).await
-        ),
+        &format!("{done} the forward of {}.{note}", named(account)),
     )
 }
 
@@ -167,19 +170,19 @@ pub(crate) async fn vacation(
         }
         VacationCommand::Remove(_) => (None, "Removed"),
         VacationCommand::Show(_) => {
-            return show_vacation(
-                forwarding_of(account, service).await?.vacation,
-                account,
-                format,
-                console,
-            );
+            return show_vacation(account, format, service, console).await;
         }
     };
     service.vacation_set(account, vacation).await?;
+    let note = if matches!(command, VacationCommand::Remove(_)) {
+        RunningScripts::of(account, service).await.note_on_replies()
+    } else {
+        String::new()
+    };
     confirm(
         format,
         console,
-        &format!("{done} the vacation reply of {}.", named(account)),
+        &format!("{done} the vacation reply of {}.{note}", named(account)),
     )
 }
 
@@ -194,19 +197,27 @@ async fn forwarding_of(
     }
 }
 
-fn show_vacation(
-    vacation: Option<Vacation>,
+async fn show_vacation(
     account: &AccountSelector,
     format: Format,
+    service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let vacation = forwarding_of(account, service).await?.vacation;
     let shown = vacation.map(|vacation| (vacation.start.map(time), vacation.end.map(time), vacation));
     match (format, shown) {
         (Format::Json, shown) => {
             let value = shown.map(|(start, end, Vacation { subject, text, .. })| json!({ "subject": subject, "text": text, "start": start, "end": end }));
             json::write_value(console.output, &value)?;
         }
-        (Format::Table, None) => writeln!(console.output, "{} has no vacation reply.", named(account))?,
+        (Format::Table, None) => {
+            let scripts = RunningScripts::of(account, service).await.note_on_replies();
+            writeln!(
+                console.output,
+                "{} has no vacation reply.{scripts}",
+                named(account)
+            )?;
+        }
         (Format::Table, Some((start, end, vacation))) => {
             let fields = [("From", start), ("Until", end), ("Subject", vacation.subject)];
             let mut fields: Vec<_> = fields

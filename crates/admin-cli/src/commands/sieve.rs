@@ -7,6 +7,7 @@ use mailstore::ports::{AccountSelector, Administration};
 use mailstore::script::{Script, ScriptName};
 use serde_json::json;
 
+use super::running_scripts::RunningScripts;
 use super::{named, read};
 use crate::arguments::CommonArguments;
 use crate::arguments::addresses::AccountArgument;
@@ -114,7 +115,12 @@ pub(crate) async fn run(
     match command {
         ScriptCommand::List(_) => {
             let scripts = service.script_list(account).await?;
-            list_all(ScriptView::each(&scripts), (COLUMNS, row), (format, console))
+            let running = RunningScripts::of(account, service).await;
+            let views = ScriptView::each(&scripts).map(|view| ScriptView {
+                imapsieve: running.is_of_imapsieve(&view.name),
+                ..view
+            });
+            list_all(views, (COLUMNS, row), (format, console))
         }
         ScriptCommand::Get(script) => {
             let content = service.script_get(account, &script.name).await?;
@@ -127,7 +133,12 @@ pub(crate) async fn run(
         }
         ScriptCommand::Deactivate(_) => {
             service.script_activate(account, None).await?;
-            confirm(format, console, &format!("No script is active for {owner}."))
+            let others = RunningScripts::of(account, service).await.note_on_filtering();
+            confirm(
+                format,
+                console,
+                &format!("No script of {owner} filters incoming mail.{others}"),
+            )
         }
         ScriptCommand::Delete(old) => {
             let name = &old.script.name;
@@ -152,7 +163,14 @@ fn row(script: ScriptView) -> [String; 4] {
     });
     [
         script.name,
-        if script.active { "yes" } else { "no" }.to_owned(),
+        if script.active {
+            "yes"
+        } else if script.imapsieve == Some(true) {
+            "imapsieve"
+        } else {
+            "no"
+        }
+        .to_owned(),
         human(script.size_bytes.into()),
         failure.unwrap_or_else(|| "-".to_owned()),
     ]

@@ -65,6 +65,9 @@ pub struct DeletedArguments {
     /// Only mail whose subject contains this text
     #[arg(long, value_name = "TEXT")]
     subject: Option<String>,
+    /// Include the drafts that a later version or the sent message has replaced
+    #[arg(long)]
+    old_drafts: bool,
 }
 
 impl DeletedArguments {
@@ -76,6 +79,7 @@ impl DeletedArguments {
             before: self.before,
             sender: self.from.clone(),
             subject: self.subject.clone(),
+            includes_old_drafts: self.old_drafts,
         }
     }
 }
@@ -106,7 +110,12 @@ pub(crate) async fn run(
         }
         UndeleteCommand::Restore { account, deleted } => {
             let query = deleted.query();
-            if query == DeletedQuery::default() {
+            if query
+                == (DeletedQuery {
+                    includes_old_drafts: deleted.old_drafts,
+                    ..DeletedQuery::default()
+                })
+            {
                 return Err(CliError::NoFilter);
             }
             let restored = service.deleted_restore(&account.account, &query).await;
@@ -118,7 +127,7 @@ pub(crate) async fn run(
             let owner = named(&account.account);
             Err(CliError::Explained {
                 message: format!(
-                    "no deleted mail of {owner} matches, or the account has it elsewhere; `facteur undelete list {owner}` shows what can be restored"
+                    "no deleted mail of {owner} matches, or the account has it elsewhere; `facteur undelete list {owner} --old-drafts` shows what can be restored"
                 ),
                 exit: Exit::Data,
             })

@@ -380,6 +380,7 @@ pub(crate) struct ScriptView {
     pub(crate) name: String,
     pub(crate) active: bool,
     pub(crate) size_bytes: u32,
+    pub(crate) imapsieve: Option<bool>,
     pub(crate) last_failure: Option<ScriptFailureView>,
 }
 
@@ -401,6 +402,7 @@ impl ScriptView {
         list.sizes.iter().map(move |(name, size)| Self {
             name: name.to_string(),
             active: list.active.as_ref() == Some(name),
+            imapsieve: None,
             size_bytes: *size,
             last_failure: list.failures.get(name).map(failure),
         })

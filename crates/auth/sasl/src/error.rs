@@ -19,8 +19,11 @@ pub enum AuthError {
     /// A user name is empty, too long, or has forbidden characters.
     #[error("invalid user name")]
     InvalidName,
-    /// A new password is empty, too long, or has characters that SASLprep prohibits (RFC 4013 §2.3).
-    #[error("password has forbidden characters or length")]
+    /// A new password has this code point, which nobody could type at a login.
+    #[error("the password contains the invisible character U+{0:04X}")]
+    InvisibleCharacter(u32),
+    /// A new password is empty or too long.
+    #[error("the password is empty or too long")]
     ForbiddenPassword,
     /// A password hash has an unsupported or unspecified scheme.
     #[error(
@@ -89,6 +92,7 @@ impl AuthError {
         match self {
             Self::InvalidName
             | Self::ForbiddenPassword
+            | Self::InvisibleCharacter(_)
             | Self::UnsupportedHash
             | Self::MalformedHash
             | Self::ExcessiveHashCost

@@ -62,8 +62,9 @@ pub use mechanism::{Mechanism, UnknownMechanism};
 pub use name::login_name;
 pub use pass::PassClaims;
 pub use password::{
-    HASH_SCHEMES, HashParameters, LOCKED_HASH, PasswordHash, Salts, has_scheme_prefix, is_lock_marker,
-    is_marker_or_hash, is_plaintext_scheme, is_tagged_hash, looks_like_des_hash, looks_like_digest,
+    HASH_SCHEMES, HashParameters, LOCKED_HASH, PasswordHash, Salts, check_new_password, has_scheme_prefix,
+    is_lock_marker, is_marker_or_hash, is_plaintext_scheme, is_tagged_hash, looks_like_des_hash,
+    looks_like_digest,
 };
 pub use password_check::{PasswordCheck, SourceCheck, Verdict};
 pub use plain::plain_message;

@@ -244,13 +244,31 @@ impl PasswordHash {
     }
 }
 
-/// Normalizes a new password for hashing with SASLprep (RFC 4616 §4, RFC 5802 §2.2).
+/// Normalizes a new password for hashing with SASLprep (RFC 4616 §4, RFC 5802 §2.2). That knows no character since Unicode 3.2, and
+/// forbids mixing directions, so such a password is hashed as it is typed.
 pub(crate) fn prepare_new(password: &str) -> Result<Secret<String>, AuthError> {
-    let length_allowed = (1..=PASSWORD_BYTES_MAX).contains(&password.len());
-    match stringprep::saslprep(password) {
-        Ok(prepared) if length_allowed && !prepared.is_empty() => Ok(Secret::new(prepared.into_owned())),
-        _ => Err(AuthError::ForbiddenPassword),
+    let prepared = Secret::new(
+        stringprep::saslprep(password)
+            .unwrap_or(password.into())
+            .into_owned(),
+    );
+    let cannot_be_typed =
+        |character: &char| character.is_control() || mailstore::pasted::is_invisible(*character);
+    if let Some(character) = prepared.expose().chars().find(cannot_be_typed) {
+        return Err(AuthError::InvisibleCharacter(character.into()));
     }
+    if password.len() > PASSWORD_BYTES_MAX || prepared.expose().is_empty() {
+        return Err(AuthError::ForbiddenPassword);
+    }
+    Ok(prepared)
+}
+
+/// Checks a new password as a storage node does, whose rejection has no cause.
+///
+/// # Errors
+/// If it cannot be set.
+pub fn check_new_password(password: &str) -> Result<(), AuthError> {
+    prepare_new(password).map(drop)
 }
 
 fn verify_argon2(text: &str, password: &str) -> bool {
@@ -262,7 +280,6 @@ fn verify_argon2(text: &str, password: &str) -> bool {
             .verify_password(password.as_bytes(), &hash)
             .is_ok()
     };
-    // A password that SASLprep rejects cannot have been set here.
     let prepared = stringprep::saslprep(password).unwrap_or(password.into());
     let prepared = Secret::new(prepared.into_owned());
     // Other servers hash the password without normalizing it.

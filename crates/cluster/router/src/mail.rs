@@ -1,6 +1,10 @@
 //! Routes the ports of a session to the leader of the account's group.
 
+use std::sync::Arc;
+
 use futures::StreamExt;
+use mailstore::StoreError;
+use mailstore::emails::query::EmailQuery;
 use mailstore::ids::MailboxId;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::query::MessageParts;
@@ -16,6 +20,19 @@ impl Router {
     fn useful_parts(&self, caller: &Caller, parts: MessageParts) -> MessageParts {
         let ticket = parts.ticket && self.candidates(self.group_at(caller.owner)).len() > 1;
         MessageParts { ticket, ..parts }
+    }
+
+    /// A query that reads messages gets the lane and the deadline of IMAP's SEARCH. A plain listing must not wait behind one.
+    async fn for_query<T, C, F>(&self, caller: &Caller, query: &EmailQuery, call: C) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        if query.reads_messages() {
+            self.for_search(caller, call).await
+        } else {
+            self.for_session(caller, call).await
+        }
     }
 
     fn origin(&self, caller: &Caller, mailbox: MailboxId) -> Origin {
@@ -133,7 +150,31 @@ mailstore::mail_calls!(
 
 mailstore::email_calls!(
     #[others(forward)]
-    impl Emails for Router {}
+    impl Emails for Router {
+        async fn query_emails(
+            &self,
+            caller: &Caller,
+            query: &EmailQuery,
+            window: Window,
+        ) -> Result<EmailPage, StoreError> {
+            self.for_query(caller, query, |node| async move {
+                node.query_emails(caller, query, window).await
+            })
+            .await
+        }
+
+        async fn query_changes(
+            &self,
+            caller: &Caller,
+            query: &EmailQuery,
+            since: State,
+        ) -> Result<Option<QueryChanges>, StoreError> {
+            self.for_query(caller, query, |node| async move {
+                node.query_changes(caller, query, since).await
+            })
+            .await
+        }
+    }
 );
 
 mailstore::user_script_calls!(

@@ -540,6 +540,9 @@ pub struct DeletedQuery {
     /// `Subject:` contains this.
     #[prost(string, optional, tag = "5")]
     pub subject: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether drafts match that a later version has replaced.
+    #[prost(bool, tag = "6")]
+    pub includes_old_drafts: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Moment {

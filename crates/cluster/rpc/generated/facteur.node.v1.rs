@@ -2581,12 +2581,30 @@ pub struct EmailSubmission {
     pub authors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "4")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "5")]
+    pub label: ::core::option::Option<::mailstore::support::SubmissionLabel>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendEmailResponse {
     /// Absent if the message is queued. 0: no smarthost, 1: switched off, 2: the sender, 3: an author, 4: the budget, 5: too many recipients.
     #[prost(uint32, optional, tag = "1")]
     pub refusal: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmissionsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(message, optional, tag = "2")]
+    pub selection: ::core::option::Option<::mailstore::support::SubmissionSelection>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeSubmissionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub change: ::core::option::Option<::mailstore::support::SubmissionChange>,
 }
 /// An account's mail as JMAP sees it, from feature level 12 on. A streamed response is the named message, encoded and sent in chunks.
 /// The IDs of Emails and threads have 12 bytes. Times of arrival are seconds since 1970.
@@ -2641,6 +2659,15 @@ pub mod emails {
     pub const EDIT_EMAILS: Method<super::EditEmailsRequest, super::EditEmailsResponse> = Method::new(
         "/facteur.node.v1.Emails/EditEmails",
     );
+    /// Responds with a facteur.support.v1.SubmissionList.
+    pub const SUBMISSIONS: Method<
+        super::SubmissionsRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/Submissions");
+    pub const CHANGE_SUBMISSION: Method<
+        super::ChangeSubmissionRequest,
+        super::EncodedResponse,
+    > = Method::new("/facteur.node.v1.Emails/ChangeSubmission");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {}
@@ -2961,12 +2988,26 @@ pub struct AdmitSendingRequest {
     pub client: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub recipients: u32,
+    /// Whether the budget is only checked.
+    #[prost(bool, tag = "4")]
+    pub is_dry_run: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdmitSendingResponse {
     #[prost(enumeration = "::mailstore::support::SendingVerdict", tag = "1")]
     pub verdict: i32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRefusalRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub sender: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRefusalResponse {}
 /// The tools of a help desk, at the leader of an account's group.
 pub mod support {
     use crate::call::Method;
@@ -2996,4 +3037,8 @@ pub mod support {
         super::AdmitSendingRequest,
         super::AdmitSendingResponse,
     > = Method::new("/facteur.node.v1.Support/AdmitSending");
+    pub const RECORD_REFUSAL: Method<
+        super::RecordRefusalRequest,
+        super::RecordRefusalResponse,
+    > = Method::new("/facteur.node.v1.Support/RecordRefusal");
 }

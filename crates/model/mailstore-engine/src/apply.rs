@@ -44,6 +44,7 @@ mod script;
 mod slot_copy;
 mod special_names;
 mod store;
+mod submissions;
 mod support;
 #[cfg(test)]
 mod tests;

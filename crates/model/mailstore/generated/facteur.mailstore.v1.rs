@@ -1969,6 +1969,9 @@ pub struct OutgoingMail {
     /// From feature level 11 on.
     #[prost(message, optional, tag = "61")]
     pub team_copy: ::core::option::Option<TeamCopy>,
+    /// From feature level 14 on.
+    #[prost(message, optional, tag = "62")]
+    pub submission: ::core::option::Option<crate::support::SubmissionLabel>,
     #[prost(oneof = "outgoing_mail::Content", tags = "7, 8")]
     pub content: ::core::option::Option<outgoing_mail::Content>,
 }
@@ -2064,6 +2067,9 @@ pub struct SettleOutgoing {
     /// From feature level 13 on, says that `report` is the mail of this number in a lost history, and is to be queued once.
     #[prost(message, optional, tag = "5")]
     pub salvaged: ::core::option::Option<SalvageOrigin>,
+    /// Those of the recipients that have failed, if the mail is a submission.
+    #[prost(message, repeated, tag = "6")]
+    pub failures: ::prost::alloc::vec::Vec<crate::support::RecipientReport>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SalvageOrigin {
@@ -3093,6 +3099,8 @@ pub struct Lineage {
     /// The nearest first.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub ancestors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub topic: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The expectations of an EntryPolicy, as a proxy sends them.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3165,6 +3173,8 @@ pub struct EditCommand {
     pub purge: bool,
     #[prost(message, optional, tag = "10")]
     pub trash_allowance: ::core::option::Option<QuotaUsage>,
+    #[prost(bool, tag = "11")]
+    pub charges_net_size: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MailboxMessages {
@@ -3263,7 +3273,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3376,6 +3386,8 @@ pub mod command {
         /// The number of the queued mail to retry immediately.
         #[prost(uint64, tag = "210")]
         RetryOutgoing(u64),
+        #[prost(message, tag = "302")]
+        ChangeSubmission(crate::support::SubmissionChange),
         #[prost(message, tag = "205")]
         Import(super::ImportCommand),
         #[prost(message, tag = "215")]

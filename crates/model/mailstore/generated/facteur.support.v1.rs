@@ -328,6 +328,9 @@ pub struct InventoryItem {
     /// The number of queued messages or events.
     #[prost(uint64, tag = "7")]
     pub count: u64,
+    /// Whether a script can send vacation replies.
+    #[prost(bool, tag = "8")]
+    pub replies: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -395,6 +398,8 @@ pub enum SendingVerdict {
     Forbidden = 2,
     LogInAgain = 3,
     OverBudget = 4,
+    /// The message has more recipients than the whole budget.
+    TooManyRecipients = 5,
 }
 impl SendingVerdict {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -408,6 +413,7 @@ impl SendingVerdict {
             Self::Forbidden => "SENDING_VERDICT_FORBIDDEN",
             Self::LogInAgain => "SENDING_VERDICT_LOG_IN_AGAIN",
             Self::OverBudget => "SENDING_VERDICT_OVER_BUDGET",
+            Self::TooManyRecipients => "SENDING_VERDICT_TOO_MANY_RECIPIENTS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -418,6 +424,7 @@ impl SendingVerdict {
             "SENDING_VERDICT_FORBIDDEN" => Some(Self::Forbidden),
             "SENDING_VERDICT_LOG_IN_AGAIN" => Some(Self::LogInAgain),
             "SENDING_VERDICT_OVER_BUDGET" => Some(Self::OverBudget),
+            "SENDING_VERDICT_TOO_MANY_RECIPIENTS" => Some(Self::TooManyRecipients),
             _ => None,
         }
     }
@@ -480,4 +487,183 @@ pub struct RemovalStep {
     /// Why the account is not done.
     #[prost(string, optional, tag = "6")]
     pub failure: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// What a user's queued message says about its submission by JMAP. All times are in milliseconds since the epoch.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmissionLabel {
+    /// Unique in its account. IDs ascend with `submitted`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    /// These three are JMAP IDs.
+    #[prost(string, tag = "2")]
+    pub identity: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub email: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub thread: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub submitted: u64,
+    /// No attempt begins before this time (RFC 4865). Only such a message can be cancelled.
+    #[prost(uint64, optional, tag = "6")]
+    pub hold_until: ::core::option::Option<u64>,
+}
+/// What has become of a submission.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmissionRecord {
+    #[prost(message, optional, tag = "1")]
+    pub label: ::core::option::Option<SubmissionLabel>,
+    /// The number of its entry in the outgoing queue.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(string, tag = "3")]
+    pub sender: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "4")]
+    pub recipients: ::prost::alloc::vec::Vec<RecipientReport>,
+    #[prost(enumeration = "SubmissionStage", tag = "5")]
+    pub stage: i32,
+    /// When it left the queue.
+    #[prost(uint64, optional, tag = "6")]
+    pub ended: ::core::option::Option<u64>,
+    /// The states of the log after its creation, and after its last change.
+    #[prost(uint64, tag = "7")]
+    pub created: u64,
+    #[prost(uint64, tag = "8")]
+    pub changed: u64,
+    /// Whether a client has destroyed it, which only hides it.
+    #[prost(bool, tag = "9")]
+    pub is_destroyed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecipientReport {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(enumeration = "RecipientOutcome", tag = "2")]
+    pub outcome: i32,
+    /// Why the last attempt has failed.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+/// What the records of an account cannot tell about their changes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmissionLog {
+    /// It rises with each change.
+    #[prost(uint64, tag = "1")]
+    pub state: u64,
+    /// The changes since an earlier state are no longer known.
+    #[prost(uint64, tag = "2")]
+    pub oldest_state: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub expired: ::prost::alloc::vec::Vec<ExpiredSubmission>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpiredSubmission {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub created: u64,
+    #[prost(uint64, tag = "3")]
+    pub changed: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmissionList {
+    #[prost(message, optional, tag = "1")]
+    pub log: ::core::option::Option<SubmissionLog>,
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<SubmissionRecord>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmissionSelection {
+    #[prost(bool, tag = "1")]
+    pub is_all: bool,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmissionChange {
+    #[prost(oneof = "submission_change::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<submission_change::Kind>,
+}
+/// Nested message and enum types in `SubmissionChange`.
+pub mod submission_change {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        /// Dequeues the pending submission with this ID.
+        #[prost(bytes, tag = "1")]
+        Cancel(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "2")]
+        Destroy(::prost::bytes::Bytes),
+        /// Ends a submission as it has ended in an abandoned history.
+        #[prost(message, tag = "3")]
+        Adopt(super::SubmissionRecord),
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SubmissionStage {
+    Unspecified = 0,
+    /// It can be cancelled.
+    Pending = 1,
+    Final = 2,
+    Cancelled = 3,
+    /// A takeover has lost the body. The catch-up may queue it again.
+    Lost = 4,
+}
+impl SubmissionStage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SUBMISSION_STAGE_UNSPECIFIED",
+            Self::Pending => "SUBMISSION_STAGE_PENDING",
+            Self::Final => "SUBMISSION_STAGE_FINAL",
+            Self::Cancelled => "SUBMISSION_STAGE_CANCELLED",
+            Self::Lost => "SUBMISSION_STAGE_LOST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SUBMISSION_STAGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SUBMISSION_STAGE_PENDING" => Some(Self::Pending),
+            "SUBMISSION_STAGE_FINAL" => Some(Self::Final),
+            "SUBMISSION_STAGE_CANCELLED" => Some(Self::Cancelled),
+            "SUBMISSION_STAGE_LOST" => Some(Self::Lost),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecipientOutcome {
+    /// It is not known.
+    Unspecified = 0,
+    Queued = 1,
+    Relayed = 2,
+    Failed = 3,
+}
+impl RecipientOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECIPIENT_OUTCOME_UNSPECIFIED",
+            Self::Queued => "RECIPIENT_OUTCOME_QUEUED",
+            Self::Relayed => "RECIPIENT_OUTCOME_RELAYED",
+            Self::Failed => "RECIPIENT_OUTCOME_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECIPIENT_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECIPIENT_OUTCOME_QUEUED" => Some(Self::Queued),
+            "RECIPIENT_OUTCOME_RELAYED" => Some(Self::Relayed),
+            "RECIPIENT_OUTCOME_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
 }

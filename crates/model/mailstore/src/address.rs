@@ -229,7 +229,9 @@ pub(crate) fn has_dot_segment(name: &str) -> bool {
 
 /// Applies SASLprep and lower case.
 fn normalised(text: &str) -> Option<String> {
-    let lower = stringprep::saslprep(text).ok()?.to_lowercase();
+    let lower = stringprep::saslprep(&text.replace(crate::pasted::is_invisible, ""))
+        .ok()?
+        .to_lowercase();
     // Some letters with a combining mark have a precomposed form only in lower case, such as `ẖ`.
     Some(stringprep::saslprep(&lower).ok()?.into_owned())
 }

@@ -301,6 +301,8 @@ pub struct Submission {
     pub authors: Vec<String>,
     /// `RCPT TO` without brackets or duplicates.
     pub recipients: Vec<String>,
+    /// What its record is to say. There is none below feature level 14.
+    pub label: Option<crate::support::SubmissionLabel>,
 }
 
 /// Why a user may not send.

@@ -42,6 +42,7 @@ pub mod network;
 pub mod numbering;
 pub mod offload;
 pub mod outgoing;
+pub mod pasted;
 pub mod plural;
 pub mod policy;
 pub mod ports;

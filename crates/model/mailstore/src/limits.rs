@@ -115,6 +115,10 @@ pub const TRACKING_RECORDS_MAX: u32 = 20_000;
 /// Maximum length of an account's outgoing queue. An account that redirects all its mail can reach it while the smarthost is
 /// unreachable; further messages are then kept instead.
 pub const OUTGOING_MAX: u32 = 10_000;
+/// No further mail is scheduled in a queue of this length, which leaves the rest to mail that is due.
+pub const SCHEDULED_MAX: u32 = 1_000;
+/// For how long the record of a submission is at least kept after its message has left the queue.
+pub const SUBMISSION_RETENTION: Duration = Duration::from_hours(24);
 /// Maximum number of pending IMAPSIEVE events per account (RFC 6785).
 pub const IMAPSIEVE_EVENTS_MAX: u32 = 10_000;
 /// Maximum inline size of an outgoing message, in bytes. Larger content is stored as a blob first.

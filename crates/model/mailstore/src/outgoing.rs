@@ -16,6 +16,7 @@ use crate::fallback::Fallback;
 use crate::ids::{AccountId, BlobId};
 use crate::message::{DeliveryContent, MessageKey};
 use crate::script::TrackingKey;
+use crate::support::{RecipientReport, SubmissionChange, SubmissionLabel};
 use crate::time::Timestamp;
 
 /// Numbers the outgoing mail of an account. Shares its counter with transfers.
@@ -47,6 +48,8 @@ pub struct OutgoingMail {
     pub fallback: Option<Box<Fallback>>,
     /// Set for the copies of a team address, and for the local ones of a forward. Its others are redirects.
     pub expansion: Option<Expansion>,
+    /// Set for a message that a user has sent by JMAP, from feature level 14 on.
+    pub submission: Option<Box<SubmissionLabel>>,
 }
 
 /// What passes a message on to some of its targets.
@@ -181,6 +184,18 @@ impl OutgoingMail {
         }
     }
 
+    /// Returns the time for which a user has scheduled it.
+    #[must_use]
+    pub fn hold_until(&self) -> Option<Timestamp> {
+        self.submission.as_ref()?.hold_until.map(Timestamp)
+    }
+
+    /// Returns the first time from this one on at which it may leave.
+    #[must_use]
+    pub fn earliest(&self, time: Timestamp) -> Timestamp {
+        self.hold_until().map_or(time, |until| until.max(time))
+    }
+
     /// Returns whether a team address passes the message on.
     #[must_use]
     pub fn is_of_team(&self) -> bool {
@@ -227,7 +242,7 @@ pub struct Outgoing {
     pub mail: OutgoingMail,
     /// When it was queued.
     pub created: Timestamp,
-    /// When its lifetime began: when it was queued, or last released from a hold.
+    /// When its lifetime began: when it first became due, or was last released from a hold.
     pub lifetime_start: Timestamp,
     /// The number of delivery attempts so far.
     pub attempts: u32,
@@ -300,7 +315,7 @@ pub struct OutgoingQueue {
     pub next: Outgoing,
     /// The queue length.
     pub waiting: u32,
-    /// When the oldest entry was queued.
+    /// When the oldest entry first became due.
     pub oldest: Timestamp,
 }
 
@@ -328,7 +343,11 @@ pub enum OutgoingCommand {
         recipients: Vec<String>,
         /// A failure DSN to queue for the sender.
         report: Option<Box<OutgoingMail>>,
+        /// Those of the recipients that have failed, if the mail is a submission.
+        failures: Vec<RecipientReport>,
     },
+    /// Changes a submission. Rejected with `NoSuchMessage` if it is unknown, and with `NotPermitted` if it is too late to cancel it.
+    Submission(Box<SubmissionChange>),
     /// Moves recipients to a new entry, such as one on another route.
     Requeue {
         /// The mail that has them now.
@@ -377,7 +396,7 @@ impl OutgoingCommand {
     /// Returns the blobs of the mail that the command queues.
     pub fn new_blobs(&self) -> impl Iterator<Item = BlobId> {
         let queued = match self {
-            Self::RecordAttempt { .. } | Self::Retry(_) => None,
+            Self::RecordAttempt { .. } | Self::Retry(_) | Self::Submission(_) => None,
             Self::Settle { report, .. } => report.as_ref(),
             Self::Requeue { mail, .. } | Self::Salvage { mail, .. } => Some(mail),
         };

@@ -36,6 +36,15 @@ pub const IDENTITIES_ENTRY: &str = "/private/vendor/facteur/jmap/identities";
 
 impl Eq for Inventory {}
 impl Eq for Attribution {}
+impl Eq for SubmissionChange {}
+
+impl SubmissionRecord {
+    /// Returns its ID.
+    #[must_use]
+    pub fn id(&self) -> &[u8] {
+        self.label.as_ref().map_or(&[], |label| &label.id)
+    }
+}
 
 /// Returns whether an annotation can make an account pass mail on.
 #[must_use]

@@ -2,6 +2,9 @@
 //!
 //! A thread is named after the first message in References, but many programs send only the last ones. From feature level 13 on, an
 //! account that uses JMAP therefore remembers the threads of its recent Message-IDs. Existing messages never change threads.
+//!
+//! From feature level 14 on, it also remembers the first subject of each thread. A message with another one begins a new thread
+//! (RFC 8621 §3).
 
 use crate::command::{Command, MessageCommand};
 use crate::imapsieve_event::ImapSieveCommand;
@@ -10,7 +13,7 @@ use crate::message::{EmailId, NewMessage, ThreadId};
 /// Maximum ancestors of a message that are looked up.
 pub const ANCESTORS_MAX: usize = 8;
 
-/// What the header of a new reply says. Each Message-ID is given as the thread that it would name.
+/// What the header of a new message says. Each Message-ID is given as the thread that it would name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lineage {
     /// The message.
@@ -21,6 +24,23 @@ pub struct Lineage {
     pub own: Option<ThreadId>,
     /// Its ancestors, the nearest first.
     pub ancestors: Vec<ThreadId>,
+    /// The hash of its subject without prefixes, unless that is empty.
+    pub topic: Option<ThreadId>,
+}
+
+impl ThreadId {
+    /// Derives an ID from this one and a topic. No Message-ID names it.
+    #[must_use]
+    pub fn about(self, topic: &[u8]) -> Self {
+        let mut id = [0; 12];
+        blake3::Hasher::new()
+            .update(b"topic ")
+            .update(&self.0)
+            .update(topic)
+            .finalize_xof()
+            .fill(&mut id);
+        Self(id)
+    }
 }
 
 impl Command {

@@ -138,6 +138,8 @@ pub struct DeletedQuery {
     pub sender: Option<String>,
     /// `Subject:` contains this.
     pub subject: Option<String>,
+    /// Whether drafts match that a later version, or the sent message, has replaced.
+    pub includes_old_drafts: bool,
 }
 
 /// The deleted mail that matches a query.

@@ -11,7 +11,25 @@ impl Script {
             text.constant()
                 .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
         };
-        let (mut targets, mut blocks) = (Vec::new(), vec![&self.block]);
+        let targets = self.actions().into_iter().filter_map(|action| match action {
+            Action::Redirect(redirect) => Some(literal(&redirect.address).filter(|_| !redirect.is_list)),
+            Action::Notify(notify) => Some(literal(&notify.method)),
+            _ => None,
+        });
+        targets.collect()
+    }
+
+    /// Returns whether it has a `vacation`.
+    #[must_use]
+    pub fn replies(&self) -> bool {
+        self.actions()
+            .iter()
+            .any(|action| matches!(action, Action::Vacation(_)))
+    }
+
+    fn actions(&self) -> Vec<&Action> {
+        let mut actions = Vec::new();
+        let mut blocks = vec![&self.block];
         while let Some(block) = blocks.pop() {
             for command in block {
                 match &command.what {
@@ -19,14 +37,10 @@ impl Script {
                         blocks.extend(branches.iter().map(|(_, block)| block).chain([otherwise]))
                     }
                     Action::ForEveryPart(block) => blocks.push(block),
-                    Action::Redirect(redirect) => {
-                        targets.push(literal(&redirect.address).filter(|_| !redirect.is_list))
-                    }
-                    Action::Notify(notify) => targets.push(literal(&notify.method)),
-                    _ => {}
+                    action => actions.push(action),
                 }
             }
         }
-        targets
+        actions
     }
 }

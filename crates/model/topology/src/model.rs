@@ -75,6 +75,8 @@ impl FeatureLevel {
     pub const PLACEMENT: Self = Self(14);
     /// Also adds the catch-up as a job, which defers only the mail of what is missing, and threads of restored messages.
     pub const RECOVERY: Self = Self::PLACEMENT;
+    /// Also adds records of submissions, scheduled mail, the net size of a replaced draft, and topics within threads.
+    pub const SUBMISSIONS: Self = Self::PLACEMENT;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::PLACEMENT;
 }

@@ -10,6 +10,7 @@ use http_server::READ_TIMEOUT;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingError, Targets, parse_target};
+use mailstore::pasted::naming_character;
 use mailstore::ports::{AccountPage, AccountSelector, SecretChange};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection};
@@ -204,17 +205,22 @@ pub(crate) fn account(text: &str) -> Result<AccountSelector, Problem> {
 
 /// Parses an address that is to be assigned.
 pub(crate) fn new_address(field: &str, text: &str) -> Result<Address, Problem> {
-    with_domain(field, Address::for_new_account(text))
+    with_domain(field, text, Address::for_new_account(text))
 }
 
 /// Parses an alias that is to be added.
 pub(crate) fn new_alias(text: &str) -> Result<Address, Problem> {
-    with_domain("alias", Address::for_new_alias(text))
+    with_domain("alias", text, Address::for_new_alias(text))
 }
 
-fn with_domain(field: &str, address: Option<Address>) -> Result<Address, Problem> {
+fn with_domain(field: &str, text: &str, address: Option<Address>) -> Result<Address, Problem> {
     let address = address.filter(|address| DomainName::of(address).is_some());
-    address.ok_or_else(|| Problem::invalid(format!("`{field}` is not an address such as anna@example.org")))
+    address.ok_or_else(|| {
+        Problem::invalid(naming_character(
+            &format!("`{field}` is not an address such as anna@example.org"),
+            text,
+        ))
+    })
 }
 
 pub(crate) fn domain(field: &str, text: &str) -> Result<DomainName, Problem> {
@@ -227,7 +233,9 @@ pub(crate) fn not_a_domain(field: &str) -> Problem {
 
 pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<SecretChange, Problem> {
     match (password, hash) {
-        (Some(password), None) => Ok(SecretChange::password(password)),
+        (Some(password), None) => sasl::check_new_password(&password)
+            .map(|()| SecretChange::password(password))
+            .map_err(|error| Problem::invalid(error.to_string())),
         (None, Some(hash)) => match PasswordHash::parse_new(&hash) {
             // The storage node checks too, but cannot name the limits.
             Err(error @ AuthError::ExcessiveHashCost) => Err(Problem::invalid(error.to_string())),

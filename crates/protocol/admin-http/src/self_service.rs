@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Form};
 use http_server::Origin;
 use mailstore::address::Address;
-use mailstore::ports::{Administration, SecretChange};
+use mailstore::ports::Administration;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -95,7 +95,7 @@ async fn change_own_password(
         ));
     }
     ports
-        .account_set_secret(&account, SecretChange::password(new))
+        .account_set_secret(&account, crate::input::secret(Some(new), None)?)
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

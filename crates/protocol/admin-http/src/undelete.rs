@@ -32,6 +32,8 @@ pub(crate) struct DeletedFilter {
     sender: Option<String>,
     /// A part of the subject. Only for site administrators.
     subject: Option<String>,
+    /// Include the drafts that a later version or the sent message has replaced.
+    old_drafts: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -86,6 +88,7 @@ impl DeletedFilter {
             before: time("before", self.before)?,
             sender: self.sender,
             subject: self.subject,
+            includes_old_drafts: self.old_drafts.unwrap_or_default(),
         })
     }
 }

@@ -183,7 +183,14 @@ pub(crate) fn own_modseq(reply: &Reply) -> Option<ModSeq> {
 impl User {
     /// Returns whether the storage takes edits in one entry, and guards that are narrower than the account.
     pub(crate) fn has_atomic_edits(&self) -> bool {
-        (self.service.parts.support)() == StorageSupport::Atomic
+        matches!(
+            (self.service.parts.support)(),
+            StorageSupport::Atomic | StorageSupport::Recording
+        )
+    }
+
+    pub(crate) fn has_submission_records(&self) -> bool {
+        (self.service.parts.support)() == StorageSupport::Recording
     }
 
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {

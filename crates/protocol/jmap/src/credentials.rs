@@ -17,9 +17,10 @@ use zeroize::Zeroizing;
 use crate::error::Problem;
 use crate::server::Service;
 
-/// How long new requests use a login. An opaque token is checked as often as the storage asks its issuer.
+/// How long new requests use a login by a JWT.
 const REUSE_TIME_MAX: Duration = Duration::from_mins(5);
-const OPAQUE_TOKEN_REUSE_TIME: Duration = Duration::from_secs(30);
+/// The same for a password or an opaque token, which an identity source revokes without telling the storage.
+const REVOCABLE_REUSE_TIME: Duration = Duration::from_secs(30);
 /// The storage may allow a token some leeway after its expiry.
 const REUSE_TIME_MIN: Duration = Duration::from_secs(1);
 
@@ -47,9 +48,9 @@ impl Credentials {
     /// Returns for how long after a login at this time further requests may share it.
     pub(crate) fn reuse_time(&self, now: i64) -> Duration {
         let Self::Bearer(token) = self else {
-            return REUSE_TIME_MAX;
+            return REVOCABLE_REUSE_TIME;
         };
-        expiry(token).map_or(OPAQUE_TOKEN_REUSE_TIME, |end| {
+        expiry(token).map_or(REVOCABLE_REUSE_TIME, |end| {
             end.saturating_sub(Duration::from_secs(now.unsigned_abs()))
                 .clamp(REUSE_TIME_MIN, REUSE_TIME_MAX)
         })

@@ -27,5 +27,6 @@ mod server;
 mod session;
 mod transfers;
 
+pub use methods::method_names;
 pub use request::check_request;
 pub use server::{JmapOptions, JmapParts, StorageSupport, server};

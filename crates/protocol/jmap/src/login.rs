@@ -1,4 +1,4 @@
-//! Finds out who sends a request. Each carries its credentials, and those from one address share a login for a few minutes.
+//! Finds out who sends a request. Each carries its credentials, and those from one address share a login for a short time.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -123,7 +123,7 @@ impl FromRequestParts<Arc<Service>> for User {
                     "JMAP needs `facteur cluster finalize-upgrade`",
                 ));
             }
-            StorageSupport::Stepwise | StorageSupport::Atomic => {}
+            StorageSupport::Stepwise | StorageSupport::Atomic | StorageSupport::Recording => {}
         }
         let authorization = parts
             .headers

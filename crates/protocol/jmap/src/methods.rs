@@ -11,6 +11,7 @@ mod submission;
 mod thread;
 mod vacation;
 
+use std::collections::BTreeSet;
 use std::future::ready;
 
 use futures::future::BoxFuture;
@@ -21,6 +22,7 @@ use crate::error::{MethodError, SetError};
 use crate::session::{CORE, MAIL, QUOTA, SIEVE, SUBMISSION, VACATION};
 pub(crate) use email::SORTS as EMAIL_SORTS;
 pub(crate) use script::capability as sieve_capability;
+pub(crate) use submission::capability as submission_capability;
 
 type Handler = for<'a, 'b> fn(&'a mut Call<'b>, Arguments) -> BoxFuture<'a, MethodResult>;
 
@@ -77,6 +79,11 @@ const METHODS: &[Method] = methods! {
     "SieveScript/query" in SIEVE = script::query;
     "SieveScript/validate" in SIEVE = script::validate;
 };
+
+/// Returns the names of all methods.
+pub fn method_names() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|method| method.name)
+}
 
 /// The methods that find Emails, and then read the content of their copies.
 const CONTENT_READERS: [&str; 2] = ["Email/get", "SearchSnippet/get"];
@@ -137,11 +144,10 @@ fn copy(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = Metho
 }
 
 fn push_get(_: &mut Call<'_>, mut arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
-    let ids = arguments
-        .remove("ids")
-        .filter(Value::is_array)
-        .unwrap_or(json!([]));
-    ready(Ok(json!({ "list": [], "notFound": ids })))
+    ready(
+        standard::take::<BTreeSet<String>>(&mut arguments, "ids")
+            .map(|ids| json!({ "list": [], "notFound": ids })),
+    )
 }
 
 /// The server calls no URL that a user has chosen.

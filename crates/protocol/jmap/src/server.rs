@@ -83,6 +83,8 @@ pub enum StorageSupport {
     Stepwise,
     /// Edits in one entry and narrow guards, from feature level 13 on.
     Atomic,
+    /// Also records of submissions and scheduled mail, from feature level 14 on.
+    Recording,
 }
 
 pub(crate) struct Service {
@@ -166,6 +168,7 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
         // Cypht adds a slash.
         .route("/.well-known/jmap/", get(session::serve))
         .route(session::PATH, get(session::serve))
+        .route("/jmap/session/", get(session::serve))
         .route(request::PATH, post(request::serve))
         .route("/jmap/upload/{account}", post(transfers::upload))
         .route(

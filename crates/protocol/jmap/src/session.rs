@@ -63,7 +63,7 @@ pub(crate) async fn serve(
     });
     capabilities[SIEVE] = json!({ "implementation": "Facteur" });
     of_account[SIEVE] = methods::sieve_capability(&user.service.options);
-    of_account[SUBMISSION] = json!({ "maxDelayedSend": 0, "submissionExtensions": {} });
+    of_account[SUBMISSION] = methods::submission_capability(&user);
     Ok(Json(json!({
         "capabilities": capabilities,
         "accounts": { &account: { "name": address, "isPersonal": true, "isReadOnly": false, "accountCapabilities": of_account } },
@@ -82,6 +82,7 @@ pub(crate) fn state(user: &User) -> String {
     ids::digest(&json!([
         user.account_id(),
         user.session.storage.address(),
+        user.has_submission_records(),
         options.url,
         options.message_bytes_max
     ]))

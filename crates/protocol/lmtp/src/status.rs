@@ -17,6 +17,19 @@ pub(crate) enum Failure {
     Store(StoreError),
 }
 
+impl Failure {
+    /// Returns what the recipients' histories are to say, unless the sender tries again.
+    pub(crate) fn lasting_reason(&self) -> Option<&'static str> {
+        match self {
+            Self::TooLarge | Self::Store(StoreError::Rejected(Rejection::MessageTooLarge)) => {
+                Some("the message is too large")
+            }
+            Self::Loop => Some("the message is in a mail loop"),
+            Self::Store(_) => None,
+        }
+    }
+}
+
 /// Turns outcomes into replies.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {

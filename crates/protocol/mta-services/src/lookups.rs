@@ -13,6 +13,8 @@ use mailstore::ports::{Delivery, MtaDirectory, RecipientRefusal};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 use tokio::time::timeout;
+use trace_context::command_span;
+use tracing::Instrument;
 
 use crate::channel::{Channel, CloseReason};
 use crate::options::RecipientRules;
@@ -24,6 +26,24 @@ pub(crate) const PROTOCOL: &str = "lookup";
 
 /// Maximum size of a request. A policy request carries many attributes of the client and its certificate.
 const REQUEST_BYTES_MAX: usize = 24 * 1024;
+
+/// What an answer means for the mail in question.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Ok,
+    Refused,
+    Unavailable,
+}
+
+impl From<RecipientStatus> for Outcome {
+    fn from(status: RecipientStatus) -> Self {
+        match status {
+            RecipientStatus::Exists => Self::Ok,
+            RecipientStatus::OverQuota | RecipientStatus::Unknown => Self::Refused,
+            RecipientStatus::Unavailable | RecipientStatus::TimedOut => Self::Unavailable,
+        }
+    }
+}
 
 /// Serves lookups for MTAs.
 pub(crate) struct Lookups {
@@ -79,25 +99,37 @@ impl Lookups {
             }
             return channel.read_more(channel.options.idle_max).await;
         };
+        let span = command_span!("lookup.command", command = request.subject());
+        let (outcome, response) = self
+            .answer(&request, channel.options.storage_max)
+            .instrument(span.clone())
+            .await;
+        span.record(
+            "error.type",
+            (outcome == Outcome::Unavailable).then_some("unavailable"),
+        );
+        span.record("outcome", if outcome == Outcome::Ok { "ok" } else { "no" });
+        channel.send(&response);
+        Ok(())
+    }
+
+    async fn answer(&self, request: &LookupRequest, storage_max: Duration) -> (Outcome, String) {
         if let Some(query) = &request.sending {
-            let action = query.action(&*self.directory, channel.options.storage_max).await;
-            channel.send(&format!("action={action}\n\n"));
-            return Ok(());
+            let (outcome, action) = query.action(&*self.directory, storage_max).await;
+            return (outcome, format!("action={action}\n\n"));
         }
         if let Some(query) = &request.directory {
-            let (status, value) = match timeout(channel.options.storage_max, self.look_up(query)).await {
+            let (status, value) = match timeout(storage_max, self.look_up(query)).await {
                 Ok(Ok(value)) => (RecipientStatus::Exists, value),
                 Ok(Err(RecipientRefusal::Unknown)) => (RecipientStatus::Unknown, String::new()),
                 Ok(Err(_)) => (RecipientStatus::Unavailable, String::new()),
                 Err(_) => (RecipientStatus::TimedOut, String::new()),
             };
-            channel.send(&status.socketmap_response(&value));
-            return Ok(());
+            return (status.into(), status.socketmap_response(&value));
         }
-        let status = self.status(&request, channel.options.storage_max).await;
+        let status = self.status(request, storage_max).await;
         self.count(status, 1);
-        channel.send(&request.response(status, &self.rules.over_quota));
-        Ok(())
+        (status.into(), request.response(status, &self.rules.over_quota))
     }
 
     async fn look_up(&self, query: &DirectoryQuery) -> Result<String, RecipientRefusal> {

@@ -166,6 +166,7 @@ impl BackendMailRelay {
             notify_owner: false,
             fallback: None,
             expansion: None,
+            submission: None,
         };
         let message = Message {
             mail: &envelope,

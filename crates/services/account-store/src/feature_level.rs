@@ -71,11 +71,14 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Account(command) => needed_for_accounts(command),
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
+        Command::Emails(edit) if edit.charges_net_size || edit.outgoing.iter().any(has_record) => {
+            FeatureLevel::SUBMISSIONS
+        }
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
         Command::Undelete(
             UndeleteCommand::Redate { .. } | UndeleteCommand::Remove(_) | UndeleteCommand::Undo(_),
         ) => FeatureLevel::REMEDIES,
-        Command::Outgoing(OutgoingCommand::Salvage { .. }) => FeatureLevel::STANDBY_SETS,
+        Command::Outgoing(command) => needed_for_outgoing(command),
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
             AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,
@@ -104,20 +107,11 @@ fn required_level(command: &Command) -> FeatureLevel {
             ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
         },
         Command::Import(command) => needed_for_imports(command),
-        Command::Outgoing(OutgoingCommand::Requeue { mail, .. }) if is_local_forward(mail) => {
-            FeatureLevel::IDENTITIES
-        }
         Command::Script(
             ScriptCommand::Put { .. }
             | ScriptCommand::Delete { .. }
             | ScriptCommand::Rename { .. }
             | ScriptCommand::Activate(_),
-        )
-        | Command::Outgoing(
-            OutgoingCommand::RecordAttempt { .. }
-            | OutgoingCommand::Retry(_)
-            | OutgoingCommand::Settle { .. }
-            | OutgoingCommand::Requeue { .. },
         )
         | Command::Undelete(
             UndeleteCommand::Keep { .. }
@@ -282,6 +276,9 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
             FlagOperation::ReplaceWithin(_) => FeatureLevel::SHARING,
             FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => FeatureLevel::default(),
         },
+        MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(has_record) => {
+            FeatureLevel::SUBMISSIONS
+        }
         MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(is_local_forward) => {
             FeatureLevel::IDENTITIES
         }
@@ -318,6 +315,24 @@ fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
         | MailboxCommand::Rename { .. }
         | MailboxCommand::Subscribe { .. } => FeatureLevel::default(),
     }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_outgoing(command: &OutgoingCommand) -> FeatureLevel {
+    match command {
+        OutgoingCommand::Submission(_) => FeatureLevel::SUBMISSIONS,
+        OutgoingCommand::Salvage { mail, .. } if has_record(mail) => FeatureLevel::SUBMISSIONS,
+        OutgoingCommand::Salvage { .. } => FeatureLevel::STANDBY_SETS,
+        OutgoingCommand::Requeue { mail, .. } if is_local_forward(mail) => FeatureLevel::IDENTITIES,
+        OutgoingCommand::RecordAttempt { .. }
+        | OutgoingCommand::Retry(_)
+        | OutgoingCommand::Settle { .. }
+        | OutgoingCommand::Requeue { .. } => FeatureLevel::SCRIPTS,
+    }
+}
+
+fn has_record(mail: &OutgoingMail) -> bool {
+    mail.submission.is_some()
 }
 
 fn is_local_forward(mail: &OutgoingMail) -> bool {
@@ -579,6 +594,7 @@ mod tests {
                 notify_owner: true,
                 fallback: Some(Box::default()),
                 expansion: None,
+                submission: None,
             }],
             ..NewDelivery::default()
         };

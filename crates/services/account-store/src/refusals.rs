@@ -1,7 +1,7 @@
-//! Tells the webhook and the history of mail that the quota refuses before it has an entry.
+//! Tells the webhook and the history of mail that is refused before it has an entry.
 
 use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::support::HistoryKind;
+use mailstore::support::{HistoryItem, HistoryKind, clipped};
 use mailstore::webhook::{EventKind, WebhookCommand};
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
@@ -31,6 +31,15 @@ impl AccountStore {
             tracing::debug!(%account, %error, "failed to queue a webhook event; the next refusal tries again");
         }
         checked
+    }
+
+    /// Counts a message that was refused for another reason than the quota or a script.
+    pub fn tally_refusal(&self, account: AccountId, sender: &str, reason: &str) {
+        let item = HistoryItem {
+            sender: clipped(sender),
+            ..HistoryKind::Rejected.into()
+        };
+        self.tally(account, item.with_detail(reason));
     }
 
     async fn queue_refusal(&self, account: AccountId) -> Result<(), StoreError> {

@@ -62,6 +62,7 @@ impl AccountStore {
         account: AccountId,
         client: IpAddr,
         recipients: u32,
+        is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError> {
         let (info, safeguards) = self
             .read_account(account, |rows| {
@@ -95,15 +96,22 @@ impl AccountStore {
                 return Ok(SendingVerdict::LogInAgain);
             }
         }
-        let refusal = self.admit_submission(account, recipients as usize).await?;
-        Ok(refusal.map_or(SendingVerdict::Allowed, |_| SendingVerdict::OverBudget))
+        let refusal = self
+            .admit_submission(account, recipients as usize, is_dry_run)
+            .await?;
+        Ok(match refusal {
+            None => SendingVerdict::Allowed,
+            Some(SendRefusal::TooManyRecipients) => SendingVerdict::TooManyRecipients,
+            Some(_) => SendingVerdict::OverBudget,
+        })
     }
 
-    /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible.
+    /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible. A dry run takes nothing.
     pub async fn admit_submission(
         &self,
         account: AccountId,
         recipients: usize,
+        is_dry_run: bool,
     ) -> Result<Option<SendRefusal>, StoreError> {
         let own = self
             .read_account(account, |rows| Ok(read::safeguards(rows)?.recipients_per_hour))
@@ -118,13 +126,16 @@ impl AccountStore {
         if recipients > capacity {
             return Ok(Some(SendRefusal::TooManyRecipients));
         }
-        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
-        if self
-            .budgets()
-            .buckets
-            .lock()
-            .try_take(key, Cost::of(recipients, capacity, HOUR), now)
-        {
+        let key = (account, Bucket::SentRecipients);
+        let now = self.environment().uptime();
+        let cost = Cost::of(recipients, capacity, HOUR);
+        let buckets = &self.budgets().buckets;
+        let fits = if is_dry_run {
+            buckets.lock().wait(key, cost, now).is_zero()
+        } else {
+            buckets.lock().try_take(key, cost, now)
+        };
+        if fits {
             return Ok(None);
         }
         let report = Command::Account(AccountCommand::Support(SupportCommand::ReportSendingLimit));

@@ -15,6 +15,11 @@ use topology::FeatureLevel;
 use crate::content::GroupContent;
 use crate::store::AccountStore;
 
+/// The longest prefix by which a program marks a reply or a forward, such as `AW`, `Antwort` or `Yanıt`.
+const PREFIX_CHARS_MAX: usize = 7;
+/// How much of a subject is compared. Summaries, and some programs, cut long ones.
+const TOPIC_CHARS: usize = 40;
+
 impl AccountStore {
     /// Adds the lineages of an entry's new messages to its policy, if the account uses JMAP.
     pub(crate) async fn add_lineages(&self, group: GroupId, entry: &mut Entry) -> Result<(), StoreError> {
@@ -47,22 +52,28 @@ impl AccountStore {
                     .await?
                 }
             };
-            policy.lineages.extend(lineage(message.email_id, &summary));
+            policy
+                .lineages
+                .extend(lineage(message.email_id, &summary, self.feature_level()));
         }
         Ok(())
     }
 }
 
-/// Returns `None` unless the message is a reply.
-fn lineage(email: EmailId, summary: &[u8]) -> Option<Lineage> {
-    let keys = SummaryRef::parse(summary).ok()?.thread_keys();
+/// Returns `None` unless the message is a reply, or sets the topic of its thread.
+fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineage> {
+    let summary = SummaryRef::parse(summary).ok()?;
+    let keys = summary.thread_keys();
+    let topic = topic(summary.sort_keys().base_subject)
+        .filter(|_| level >= FeatureLevel::SUBMISSIONS && keys.first().is_some());
     let mut ancestors = Vec::from_iter(keys.valid_ancestors());
     ancestors.extend(
         keys.in_reply_to()
             .filter(|id| id.contains(&b'@') && !ancestors.contains(id)),
     );
     let named = |id| ThreadId::of(Some(id), email);
-    (!ancestors.is_empty()).then(|| Lineage {
+    (!ancestors.is_empty() || topic.is_some()).then(|| Lineage {
+        topic,
         email,
         thread: ThreadId::of(keys.first(), email),
         own: keys.message_id().filter(|id| id.contains(&b'@')).map(named),
@@ -73,4 +84,25 @@ fn lineage(email: EmailId, summary: &[u8]) -> Option<Lineage> {
             .map(named)
             .collect(),
     })
+}
+
+/// Hashes the letters and digits of a base subject (RFC 5256 §2.1), without the prefixes of other languages and the tags behind those.
+fn topic(base_subject: &[u8]) -> Option<ThreadId> {
+    let subject = String::from_utf8_lossy(base_subject);
+    let rest = std::iter::successors(Some(&*subject), |text| without_prefix(text.trim_start())).last()?;
+    let letters = String::from_iter(
+        rest.chars()
+            .filter(|character| character.is_alphanumeric())
+            .take(TOPIC_CHARS),
+    );
+    (!letters.is_empty()).then(|| ThreadId([0; 12]).about(letters.as_bytes()))
+}
+
+fn without_prefix(text: &str) -> Option<&str> {
+    if let Some(tagged) = text.strip_prefix('[') {
+        return Some(tagged.split_once(']')?.1);
+    }
+    let (prefix, rest) = text.split_once(':')?;
+    let word = prefix.trim_end();
+    (word.chars().count() <= PREFIX_CHARS_MAX && !word.contains(' ')).then_some(rest)
 }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Delivery, DeliveryUpload, Recipient, RecipientRefusal};
-use mailstore::{Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::AccountRouter;
 use crate::recipients::Purpose;
@@ -12,6 +12,16 @@ use crate::recipients::Purpose;
 impl Delivery for AccountRouter {
     async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
         Box::pin(self.resolve_recipient(address, Purpose::Delivery(size))).await
+    }
+
+    async fn record_refusal(&self, account: AccountId, sender: &str, reason: &str) {
+        let recorded = self.at_leader(account, |node| async move {
+            node.record_refusal(account, sender.to_owned(), reason.to_owned())
+                .await
+        });
+        if let Err(error) = recorded.await {
+            tracing::info!(%account, %error, "failed to add a refused message to the history");
+        }
     }
 
     async fn upload(

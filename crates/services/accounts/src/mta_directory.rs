@@ -34,6 +34,7 @@ impl MtaDirectory for AccountRouter {
         login: &Address,
         client: IpAddr,
         recipients: u32,
+        is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError> {
         let at_backend = || {
             self.backends()
@@ -44,7 +45,7 @@ impl MtaDirectory for AccountRouter {
         match self.account_at(login).await?.or_else(at_backend) {
             Some(account) => {
                 self.at_leader(account, |node| async move {
-                    node.admit_sending(account, client, recipients).await
+                    node.admit_sending(account, client, recipients, is_dry_run).await
                 })
                 .await
             }

@@ -5,13 +5,14 @@
 
 mod expansion;
 mod message_key;
+mod refusals;
 mod siblings;
 mod target_rules;
 
 use std::sync::Arc;
 
+use account_store::Proposal;
 use account_store::{AccountStore, tables};
-use account_store::{MailEvent, Proposal};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::account::Account;
@@ -26,7 +27,7 @@ use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::Overlap;
 use mailstore::ports::{Acceptance, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
-use mailstore::support::{HistoryItem, HistoryKind, clipped};
+use mailstore::support::InventoryItem;
 use mailstore::target::Target;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
@@ -122,6 +123,10 @@ impl Inbound {
         let passes_on = self.passes_on(&owner, &forward);
         match accepted {
             Err(StoreError::Rejected(Rejection::OverQuota)) if passes_on && !forward.keeps_copy => {}
+            Err(StoreError::Rejected(rejection)) if rejection != Rejection::OverQuota => {
+                self.record_refusal(account, "", &rejection);
+                return Err(rejection.into());
+            }
             accepted => self.store.report_refusal(account, accepted).await?,
         }
         if owner.is_team()
@@ -129,6 +134,7 @@ impl Inbound {
             && !router.has_live_target(&owner, &forward.targets).await
         {
             tracing::info!(%account, "refusing mail for a team address that has no live target");
+            self.record_refusal(account, "", &Rejection::NoSuchAddress);
             return Err(Rejection::NoSuchAddress.into());
         }
         Ok(Acceptance { passes_on })
@@ -149,7 +155,7 @@ impl Inbound {
         account: AccountId,
         name: &str,
         follows_own: bool,
-    ) -> Result<(Vec<String>, bool), StoreError> {
+    ) -> Result<InventoryItem, StoreError> {
         match self.filter.sieve() {
             Some(sieve) => {
                 sieve
@@ -163,7 +169,10 @@ impl Inbound {
                     )
                     .await
             }
-            None => Ok((Vec::new(), true)),
+            None => Ok(InventoryItem {
+                has_unknown_targets: true,
+                ..InventoryItem::default()
+            }),
         }
     }
 
@@ -242,7 +251,10 @@ impl Inbound {
                 }
             };
             match delivered {
-                Err(StoreError::Rejected(rejection)) => Ok(DeliveryOutcome::Refused(rejection)),
+                Err(StoreError::Rejected(rejection)) => {
+                    self.record_refusal(account, &envelope.sender, &rejection);
+                    Ok(DeliveryOutcome::Refused(rejection))
+                }
                 delivered => delivered,
             }
         })
@@ -296,7 +308,7 @@ impl Inbound {
             // Nothing is committed, so a retry is decided again.
             if let Some(reason) = decision.refusal.take() {
                 decision.origins.is_rejected = true;
-                self.record_rejection(incoming, &DecisionLog::new(&decision).dropped(&base));
+                self.record_rejection(incoming, &DecisionLog::new(&decision).dropped(&base), &reason);
                 return Ok(match reason {
                     RefusalReason::Script(text) => DeliveryOutcome::RejectedByScript(text),
                     RefusalReason::Loop => DeliveryOutcome::Loop,
@@ -354,21 +366,6 @@ impl Inbound {
         Err(StoreError::unavailable(
             "too many conflicting concurrent deliveries",
         ))
-    }
-
-    fn record_rejection(&self, incoming: &Incoming<'_>, event: &MailEvent) {
-        event.log(incoming.account);
-        let HistoryItem { script, line, .. } = event.history_item();
-        let sender = clipped(&incoming.envelope.sender);
-        self.store.tally(
-            incoming.account,
-            HistoryItem {
-                sender,
-                script,
-                line,
-                ..HistoryKind::Rejected.into()
-            },
-        );
     }
 
     /// Builds the delivery for one recipient. `has_siblings`: other recipients of the transaction resolve to the same

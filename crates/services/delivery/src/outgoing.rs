@@ -12,6 +12,7 @@ mod bounce;
 mod fallback;
 mod original;
 mod report;
+mod scheduled;
 mod send;
 mod size_limit;
 mod status;
@@ -316,7 +317,7 @@ impl Outbox {
                         .after(self.options.pause_max.max(PAUSE_PLAUSIBLE))
                         .after(CLOCK_ERROR_MAX)
                 {
-                    found.next.due = now;
+                    found.next.due = found.next.mail.earliest(now);
                 }
                 Ok(Some(found))
             }

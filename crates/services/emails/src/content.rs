@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::Duration;
 
 use account_store::{ContentReader, GroupContent};
 use bytes::Bytes;
@@ -26,6 +27,8 @@ const PIECE_BYTES: u32 = 256 * 1024;
 /// The sizes of this many messages are kept, unless one has more parts than that.
 const CACHED_MESSAGES: NonZeroUsize = NonZeroUsize::new(10_000).expect("invariant: not zero");
 const CACHED_PARTS_MAX: usize = 100;
+/// An open editor keeps naming the attachments of the version with which it began.
+const DRAFT_BLOB_LIFETIME: Duration = Duration::from_hours(24);
 const DAMAGED: StoreError = StoreError::unavailable("the summary of a message cannot be read");
 
 /// The decoded sizes of the parts of recently listed messages.
@@ -64,7 +67,7 @@ impl EmailService {
         Ok(stamps.collect())
     }
 
-    /// Computes something from the summary of each Email. A body that is lost for good has that of an empty message.
+    /// Computes something from the summary of each Email. A body that is permanently lost has that of an empty message.
     pub(crate) async fn derive<T: Send + 'static>(
         &self,
         account: AccountId,
@@ -101,10 +104,11 @@ impl EmailService {
         account: AccountId,
         messages: Vec<(MailboxId, Uid)>,
     ) -> Result<Vec<MessageRecord>, StoreError> {
+        let messages = BTreeSet::from_iter(messages);
         let count = messages.len();
         let records = self.store.read_messages(account, count as u64, move |rows| {
             let (mut by_mailbox, mut records) = (BTreeMap::<MailboxId, UidSet>::new(), Vec::new());
-            for (mailbox, uid) in BTreeSet::from_iter(messages) {
+            for (mailbox, uid) in messages {
                 by_mailbox.entry(mailbox).or_default().insert(uid);
             }
             for (mailbox, uids) in by_mailbox {
@@ -134,9 +138,16 @@ impl EmailService {
             .filter(|_| selection.includes_removed)
         {
             if emails.iter().all(|email| email.id != id) {
-                let found = self
-                    .store
-                    .read_messages(account, u64::MAX, move |rows| Ok(read::expunged_copy(rows, id)?));
+                let since = self.store.steady_now().before(DRAFT_BLOB_LIFETIME);
+                let found = self.store.read_messages(account, u64::MAX, move |rows| {
+                    if let Some(copy) = read::expunged_copy(rows, id)? {
+                        return Ok(Some(copy));
+                    }
+                    let draft = read::deleted_drafts(rows)?
+                        .into_iter()
+                        .rfind(|draft| draft.email_id == id && draft.saved >= since);
+                    Ok(draft.map(|draft| (MailboxId::DELETED, draft)))
+                });
                 emails.extend(found.await?.map(|(mailbox, record)| removed(mailbox, &record)));
             }
         }

@@ -81,9 +81,10 @@ impl SearchService {
                 };
                 found.messages = search.search(program).await?.uids;
             }
+            let includes_old_drafts = query.includes_old_drafts;
             let lost = self.store.read_messages(account, u64::MAX, move |rows| {
                 Ok(FoundDeleted {
-                    messages: read::lost(rows, &found)?,
+                    messages: read::lost(rows, &found, includes_old_drafts)?,
                     ..found
                 })
             });

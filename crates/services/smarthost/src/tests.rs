@@ -50,6 +50,7 @@ fn mail(recipients: &[&str]) -> OutgoingMail {
         notify_owner: false,
         fallback: None,
         expansion: None,
+        submission: None,
     }
 }
 

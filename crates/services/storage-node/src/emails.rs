@@ -1,5 +1,7 @@
 //! The `Emails` port.
 
+use std::time::Duration;
+
 use account_store::{Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,10 +17,13 @@ use mailstore::emails::{
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError, Vacation, VacationSwap};
 use mailstore::login::Protocols;
-use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
+use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient};
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
 use mailstore::search::{SearchKey, SearchProgram, TextScope};
+use mailstore::support::{
+    SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection, submission_change,
+};
 use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 use topology::FeatureLevel;
@@ -27,6 +32,7 @@ use crate::node::Node;
 
 /// Size of one read of an upload.
 const UPLOAD_PIECE_BYTES: u32 = 1024 * 1024;
+const BUDGET_PERIOD: Duration = Duration::from_hours(1);
 
 #[async_trait]
 impl Emails for Node {
@@ -104,6 +110,41 @@ impl Emails for Node {
             return Ok(Err(refusal));
         }
         Box::pin(self.commit_edits(caller, request, edit)).await.map(Ok)
+    }
+
+    async fn submissions(
+        &self,
+        caller: &Caller,
+        selection: &SubmissionSelection,
+    ) -> Result<SubmissionList, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        let count = if selection.is_all {
+            u64::MAX
+        } else {
+            selection.ids.len() as u64
+        };
+        let selection = selection.clone();
+        self.store
+            .read_messages(caller.owner, count, move |rows| {
+                Ok(read::submissions(rows, &selection)?)
+            })
+            .await
+    }
+
+    async fn change_submission(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        change: &SubmissionChange,
+    ) -> Result<Reply, StoreError> {
+        self.authorise_edit(caller)?;
+        if matches!(change.kind, Some(submission_change::Kind::Adopt(_))) {
+            return Err(StoreError::Unauthorized);
+        }
+        let command = Command::Outgoing(OutgoingCommand::Submission(Box::new(change.clone())));
+        self.store
+            .propose(self.store.proposal_of(caller, own(caller, request)?, command)?)
+            .await
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
@@ -260,6 +301,7 @@ impl Node {
             outgoing: edit.submission.as_ref().map(outgoing),
             unscripted: self.delivery.imapsieve.unscripted(account, changed).await?,
             located,
+            charges_net_size: self.store.feature_level() >= FeatureLevel::SUBMISSIONS,
             ..EditCommand::default()
         }));
         let proposed = self.store.propose(Proposal {
@@ -326,9 +368,13 @@ impl Node {
                 return Ok(Some(refusal));
             }
         }
-        self.store
-            .admit_submission(caller.owner, submission.recipients.len())
-            .await
+        // Scheduled mail is charged when it is due. By then the budget may have refilled.
+        let delay = submission.label.as_ref().and_then(delay);
+        let refusal = self
+            .store
+            .admit_submission(caller.owner, submission.recipients.len(), delay.is_some())
+            .await?;
+        Ok(refusal.filter(|refusal| *refusal != SendRefusal::Budget || delay < Some(BUDGET_PERIOD)))
     }
 }
 
@@ -350,6 +396,12 @@ fn own(caller: &Caller, request: RequestId) -> Result<RequestId, StoreError> {
         .ok_or(StoreError::Unauthorized)
 }
 
+fn delay(label: &SubmissionLabel) -> Option<Duration> {
+    Some(Duration::from_millis(
+        label.hold_until?.saturating_sub(label.submitted),
+    ))
+}
+
 fn outgoing(submission: &Submission) -> OutgoingMail {
     let recipients = submission.recipients.iter().map(|address| OutgoingRecipient {
         address: address.clone(),
@@ -369,5 +421,6 @@ fn outgoing(submission: &Submission) -> OutgoingMail {
         // The user has the message, so a failure stores no copy.
         fallback: Some(Box::default()),
         expansion: None,
+        submission: submission.label.clone().map(Box::new),
     }
 }

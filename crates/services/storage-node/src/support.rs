@@ -117,8 +117,22 @@ impl NodeSupport for Node {
         account: AccountId,
         client: IpAddr,
         recipients: u32,
+        is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError> {
-        self.store.admit_sending(account, client, recipients).await
+        self.store
+            .admit_sending(account, client, recipients, is_dry_run)
+            .await
+    }
+
+    async fn record_refusal(
+        &self,
+        account: AccountId,
+        sender: String,
+        reason: String,
+    ) -> Result<(), StoreError> {
+        self.store.read_account(account, tables::account).await?;
+        self.store.tally_refusal(account, &sender, &reason);
+        Ok(())
     }
 }
 

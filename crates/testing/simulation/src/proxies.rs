@@ -76,7 +76,7 @@ fn jmap_server(
         environment,
         support: Box::new(move || match edits_stepwise.load(Ordering::Relaxed) {
             true => jmap::StorageSupport::Stepwise,
-            false => jmap::StorageSupport::Atomic,
+            false => jmap::StorageSupport::Recording,
         }),
     };
     jmap::server(options, parts, &opentelemetry::global::meter("simulation"))

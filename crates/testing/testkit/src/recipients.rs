@@ -41,6 +41,8 @@ impl Delivery for FakeRecipients {
         }
     }
 
+    async fn record_refusal(&self, _: AccountId, _: &str, _: &str) {}
+
     async fn upload(&self, _: &[Recipient], _: u64) -> Result<Box<dyn DeliveryUpload>, StoreError> {
         Err(StoreError::unavailable("nothing is stored here"))
     }
@@ -56,7 +58,13 @@ impl MtaDirectory for FakeRecipients {
         }
     }
 
-    async fn admit_sender(&self, login: &Address, _: IpAddr, _: u32) -> Result<SendingVerdict, StoreError> {
+    async fn admit_sender(
+        &self,
+        login: &Address,
+        _: IpAddr,
+        _: u32,
+        _: bool,
+    ) -> Result<SendingVerdict, StoreError> {
         match login.domain() {
             Some("away.example") => Err(StoreError::Overloaded),
             Some("example.org") => Ok(SendingVerdict::Allowed),

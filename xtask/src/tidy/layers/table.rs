@@ -338,7 +338,11 @@ pub const TABLE: &[Row] = &[
             "topology",
         ],
     ),
-    row(3, "mta-services", &["mailstore", "sasl", "listener", "logins"]),
+    row(
+        3,
+        "mta-services",
+        &["mailstore", "sasl", "listener", "logins", "trace-context"],
+    ),
     row(
         3,
         "import",

@@ -243,7 +243,10 @@ fn expensive_hash_is_refused_as_new_but_a_stored_one_is_read() {
 
 #[test]
 fn invalid_new_passwords_are_refused() {
-    for password in ["", "\u{ad}", "a\u{0}b", &"x".repeat(1025)] {
+    for (password, code) in [("a\u{0}b", "U+0000"), ("\u{202a}secret\u{202c}", "U+202A")] {
+        assert!(check_new_password(password).is_err_and(|error| error.to_string().ends_with(code)));
+    }
+    for password in ["", "\u{ad}", &"x".repeat(1025)] {
         assert!(
             matches!(prepare_new(password), Err(AuthError::ForbiddenPassword)),
             "{password:?}"

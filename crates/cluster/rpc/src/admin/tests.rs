@@ -307,6 +307,7 @@ async fn deleted_mail_queries_round_trip() {
     let served = Fixture::start();
     let client = &served.client;
     let query = DeletedQuery {
+        includes_old_drafts: true,
         mailbox: Some(name("a/b")),
         since: Some(PointInTime::Ago(Duration::from_secs(7200))),
         before: Some(PointInTime::At(Timestamp(77))),

@@ -12,7 +12,7 @@ use crate::generated::admin::moment::Moment;
 use crate::wire::{Wire, messages};
 
 messages! {
-    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject };
+    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject, includes_old_drafts };
     DeletedMail => DeletedMail { mailboxes, messages, last };
     DeletedMailbox => DeletedMailbox { id, name, deleted, messages };
     DeletedMessage => DeletedMessage { mailbox, deleted, size => size_bytes, sender, subject };

@@ -16,6 +16,7 @@ use mailstore::message::{EmailId, ThreadId};
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, Emails, StoredBlob};
 use mailstore::search::SearchProgram;
+use mailstore::support::{SubmissionChange, SubmissionList, SubmissionSelection};
 use mailstore::{DecodeError, ModSeq, Reply, RequestId, UidSet};
 use prost::Message;
 
@@ -24,7 +25,7 @@ use super::chunks::Chunks;
 use crate::call::calls;
 use crate::generated::node as proto;
 use crate::generated::node::{email_comparator::Property, email_filter::Kind};
-use crate::wire::{Wire, messages, required_fields, wrappers};
+use crate::wire::{Required, Wire, messages, required_fields, wrappers};
 
 calls! {
     impl Emails for NodeClient, served by routes;
@@ -47,6 +48,11 @@ calls! {
         for Session via slow;
     fn edit(caller: &Caller, id: RequestId, edit: &EditRequest) -> Result<Edited, SendRefusal>
         = emails::EDIT_EMAILS(EditEmailsRequest { caller, id => encoded_request_id, edit }) for Session via slow;
+    fn submissions(caller: &Caller, selection: &SubmissionSelection) -> SubmissionList as Chunks
+        = emails::SUBMISSIONS(SubmissionsRequest { caller, selection as Required }) for Session via untimed;
+    fn change_submission(caller: &Caller, id: RequestId, change: &SubmissionChange) -> Reply
+        = emails::CHANGE_SUBMISSION(ChangeSubmissionRequest { caller, id => encoded_request_id, change as Required })
+        for Session via requests;
     fn profile(caller: &Caller) -> Profile
         = emails::PROFILE(caller) for Session via untimed;
     fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes as Chunks
@@ -80,7 +86,7 @@ messages! {
     Vacation => EmailVacation { subject, text, start, end };
     VacationState => EmailVacationState { enabled, saved };
     VacationSwap => EmailVacationSwap { expected, new };
-    Submission => EmailSubmission { content => encoded_content, sender, authors, recipients };
+    Submission => EmailSubmission { content => encoded_content, sender, authors, recipients, label };
     EditRequest => EmailEditRequest { edits => encoded_edits, modseq, submission };
     () [()] => SetEmailVacationResponse {};
 }
@@ -146,6 +152,7 @@ conversions! {
     SendRefusal => u32, |refusal| number(&SendRefusal::ALL, &refusal), |wire| numbered(&Self::ALL, wire);
     KeywordScope => u32, |scope| number(&SCOPES, &scope), |wire| numbered(&SCOPES, wire);
     Snapshot => Bytes, |value| encoded::<_, proto::EmailSnapshot>(value), |wire| decoded::<_, proto::EmailSnapshot>(wire);
+    SubmissionList => Bytes, |value| encoded::<_, Self>(value), |wire| decoded::<_, Self>(wire);
     EmailPage => Bytes, |value| encoded::<_, proto::EmailPage>(value), |wire| decoded::<_, proto::EmailPage>(wire);
     Option<ObjectChanges> => Bytes, |value| encoded::<_, proto::ObjectChangesResponse>(value),
         |wire| decoded::<_, proto::ObjectChangesResponse>(wire);

@@ -14,7 +14,7 @@ use mailstore::{AccountId, Reply, RequestId};
 use super::NodeClient;
 use crate::call::calls;
 use crate::generated::node as proto;
-use crate::wire::{Required, wrappers};
+use crate::wire::{Required, messages, wrappers};
 
 calls! {
     impl NodeSupport for NodeClient, served by routes;
@@ -34,8 +34,14 @@ calls! {
     fn undo_removal(account: AccountId, id: RequestId, removal: String, by: &Attribution) -> RemovalStep
         = support::UNDO_REMOVAL(UndoRemovalRequest { account, id => encoded_request_id, removal, by as Required })
             for AuditedAdmin via slow;
-    fn admit_sending(account: AccountId, client: IpAddr, recipients: u32) -> SendingVerdict
-        = support::ADMIT_SENDING(AdmitSendingRequest { account, client, recipients }) for Delivery via requests;
+    fn admit_sending(account: AccountId, client: IpAddr, recipients: u32, is_dry_run: bool) -> SendingVerdict
+        = support::ADMIT_SENDING(AdmitSendingRequest { account, client, recipients, is_dry_run }) for Delivery via requests;
+    fn record_refusal(account: AccountId, sender: String, reason: String) -> ()
+        = support::RECORD_REFUSAL(RecordRefusalRequest { account, sender, reason }) for Delivery via requests;
+}
+
+messages! {
+    () [()] => RecordRefusalResponse {};
 }
 
 wrappers! {

@@ -24,6 +24,7 @@ use mailstore::sharing::SharingPolicy;
 use mailstore::slots::{MoveId, SlotCommand, SlotSet};
 use mailstore::support::{
     Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+    SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
 };
 use mailstore::time::Timestamp;
 use mailstore::transfer::{TransferNumber, TransferState};
@@ -64,7 +65,11 @@ unchanged!(
     HistoryQuery,
     Inventory,
     RemovalRequest,
-    RemovalStep
+    RemovalStep,
+    SubmissionChange,
+    SubmissionLabel,
+    SubmissionList,
+    SubmissionSelection
 );
 scalar!(std::sync::Arc<String> => String, |text| Self::unwrap_or_clone(text), |wire| Ok(wire.into()));
 scalar!(std::net::IpAddr => String, |address| address.to_string(), |wire| wire.parse().map_err(|_| DecodeError::Invalid("IP address")));

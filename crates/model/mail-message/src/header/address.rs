@@ -164,9 +164,16 @@ impl<'a> Parser<'a, '_> {
         let step = match self.name_addr(&mut mailbox) {
             Ok(flow) => Ok(flow),
             Err(Malformed) => {
+                let text = start.rest();
                 self.lexer = start;
                 mailbox = Mailbox::default();
-                self.addr_spec(&mut mailbox)
+                let step = self.addr_spec(&mut mailbox);
+                let is_complete = step.is_ok() && matches!(self.lexer.peek(), None | Some(b',' | b';'));
+                if self.recovers && mailbox.is_broken() && !is_complete {
+                    self.unquoted_name(text, &mut mailbox).unwrap_or(step)
+                } else {
+                    step
+                }
             }
         };
         self.push(Address::Mailbox(mailbox));
@@ -203,6 +210,21 @@ impl<'a> Parser<'a, '_> {
                 })
             }
         }
+    }
+
+    /// Reads `Shop [News] <news@example.net>`, whose name should have been quoted.
+    fn unquoted_name(&mut self, text: &'a [u8], mailbox: &mut Mailbox) -> Option<Step> {
+        let (name, address) = text.split_at_checked(memchr::memchr3(b'<', b',', b';', text)?)?;
+        self.reread_bytes += address.len().saturating_sub(self.lexer.rest().len());
+        if !address.starts_with(b"<") || self.reread_bytes > REREAD_BYTES_MAX {
+            return None;
+        }
+        self.lexer = Lexer::new(address);
+        *mailbox = Mailbox {
+            name: Some(unescape(name)),
+            ..Mailbox::default()
+        };
+        Some(self.name_addr(mailbox))
     }
 
     /// Takes the text in the brackets at `start` as it is, if they are closed on their line.

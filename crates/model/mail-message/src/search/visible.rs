@@ -1,6 +1,6 @@
 //! Substring search in what a reader sees (RFC 8621 §4.4.1): the shown fields, file names and text without markup.
 //!
-//! It ignores case, accents and the kind of white space, as the words of a [fuzzy](super::fuzzy) search do. Each word of a search
+//! It ignores case, accents and the kind of white space, dash or quotation mark, as the words of a [fuzzy](super::fuzzy) search do. Each word of a search
 //! string is therefore part of some word of a matching message.
 
 use super::header::{fields_text, shown_text};
@@ -12,6 +12,10 @@ pub fn fold_into(text: &str, out: &mut String) {
         match character {
             '\u{300}'..='\u{36f}' => {}
             '\u{df}' | '\u{1e9e}' => out.push_str("SS"),
+            // None of these is part of a word, so the index is the same for each.
+            '‘' | '’' | '‚' | '′' => out.push('\''),
+            '“' | '”' | '„' | '«' | '»' => out.push('"'),
+            '\u{2010}'..='\u{2015}' | '\u{2212}' => out.push('-'),
             space if space.is_whitespace() => out.extend((!out.ends_with(' ')).then_some(' ')),
             other => out.push(other),
         }

@@ -85,6 +85,23 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
             refusals.insert((Operation::Create, new.message.email_id), rejection);
         }
     }
+    let mut destroy = edits.destroy.clone();
+    if command.charges_net_size
+        && !edits.keeps_drafts
+        && !refusals.is_empty()
+        && refusals.values().all(report::is_of_quota)
+    {
+        let unchanged = destroy.iter().filter(|id| !edits.update.contains_key(id));
+        let replaced = locate::copies(steps.rows(), &command.located, unchanged)?;
+        let refused = edits
+            .create
+            .iter()
+            .filter(|new| refusals.contains_key(&(Operation::Create, new.message.email_id)));
+        if steps.attempt(|steps| replace(steps, &replaced, refused))?.is_ok() {
+            refusals.clear();
+            destroy.retain(|id| !replaced.contains_key(id));
+        }
+    }
     // A client replaces a draft by creating one and destroying the other.
     let keeps_drafts = edits.keeps_drafts || !refusals.is_empty();
 
@@ -95,7 +112,7 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     });
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
-    let found = locate::copies(steps.rows(), &command.located, edits.destroy.iter())?;
+    let found = locate::copies(steps.rows(), &command.located, destroy.iter())?;
     let mailboxes = match keeps_drafts {
         true => read::mailboxes(steps.rows())?,
         false => Vec::new(),
@@ -104,7 +121,7 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
         .iter()
         .filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
     let of_drafts = Vec::from_iter(of_drafts.map(|mailbox| mailbox.id));
-    let plans = edits.destroy.iter().map(|id| {
+    let plans = destroy.iter().map(|id| {
         let plan = match found.get(id) {
             None => Err(Rejection::NoSuchMessage),
             Some(copies) if keeps_drafts && is_draft(copies, &of_drafts) => Err(Rejection::NotPermitted),
@@ -114,6 +131,19 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     });
     carry_out(steps, Operation::Destroy, plans, &mut refusals)?;
     Ok(refusals)
+}
+
+/// Creates Emails in the space that others free, like IMAP's REPLACE.
+fn replace<'a>(
+    steps: &mut Steps<'_>,
+    old: &BTreeMap<EmailId, Vec<EmailCopy>>,
+    new: impl Iterator<Item = &'a NewEmail>,
+) -> Result<(), Abort> {
+    steps.follow(&Vec::from_iter(old.values().map(|copies| plan::destroy(copies))))?;
+    for email in new {
+        steps.attempt(|steps| create(steps, email))??;
+    }
+    Ok(())
 }
 
 /// Not every IMAP client gives its drafts the flag.

@@ -2,17 +2,18 @@
 
 use super::transfer::next_number;
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, tracking};
+use super::{Abort, submissions, tracking};
 use crate::layout::{key, outgoing as rows_of_mail, raw_value};
 use mailstore::account::AccountState;
 use mailstore::error::{Rejection, TableError};
-use mailstore::limits::{OUTGOING_BYTES_MAX, OUTGOING_MAX};
+use mailstore::limits::{OUTGOING_BYTES_MAX, OUTGOING_MAX, SCHEDULED_MAX};
 use mailstore::numbering::discarded_outgoing_key;
 use mailstore::outgoing::{
     Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, REQUEUED_RETENTION, SalvageOrigin, requeued_key,
 };
 use mailstore::reply::Reply;
 use mailstore::script::{TrackingKey, TrackingRecord};
+use mailstore::support::{RecipientReport, SubmissionStage};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result<Reply, Abort> {
     match command {
@@ -23,6 +24,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
             last_result: answer,
         } => {
             if let Some(outgoing) = stored(work, *number)? {
+                // Without an attempt, the leader only postpones scheduled mail.
+                if *attempts > 0 {
+                    submissions::attempted(work, &outgoing.mail, answer.as_deref())?;
+                }
                 remove(work, &outgoing);
                 put(
                     work,
@@ -35,16 +40,18 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
                 );
             }
         }
+        OutgoingCommand::Submission(change) => submissions::run(work, change)?,
         OutgoingCommand::Retry(number) => retry(work, *number)?,
         OutgoingCommand::Salvage { origin, mail } => salvage(work, origin, mail)?,
         OutgoingCommand::Settle {
             number,
             recipients,
             report,
-        } => settle(work, *number, (recipients, report.as_deref()))?,
+            failures,
+        } => settle(work, *number, recipients, failures, report.as_deref())?,
         OutgoingCommand::Requeue { number, mail } => {
             let moved: Vec<_> = mail.recipients.iter().map(|to| to.address.clone()).collect();
-            settle(work, *number, (&moved, Some(mail)))?;
+            settle(work, *number, &moved, &[], Some(mail))?;
         }
     }
     Ok(Reply::Done)
@@ -52,10 +59,13 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
 
 /// Queues mail that a delivery generates.
 pub(super) fn add(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {
-    match work.counters.outgoing >= OUTGOING_MAX {
-        true => Err(Rejection::OutgoingQueueFull.into()),
-        false => enqueue(work, mail),
+    if submissions::is_known(work, mail)? {
+        return Ok(());
     }
+    if work.counters.outgoing >= mail.hold_until().map_or(OUTGOING_MAX, |_| SCHEDULED_MAX) {
+        return Err(Rejection::OutgoingQueueFull.into());
+    }
+    enqueue(work, mail)
 }
 
 fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail) -> Result<(), Abort> {
@@ -75,6 +85,12 @@ fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail
 /// Removes mail whose body a takeover has lost.
 pub(super) fn discard(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<(), Abort> {
     remove(work, outgoing);
+    submissions::dropped(
+        work,
+        &outgoing.mail,
+        SubmissionStage::Lost,
+        "lost with a data centre",
+    )?;
     match work.has_remedies {
         true => remember(work, discarded_outgoing_key(outgoing.number)),
         false => Ok(()),
@@ -108,11 +124,12 @@ fn enqueue(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {
         number,
         mail: mail.clone(),
         created: now,
-        lifetime_start: now,
+        lifetime_start: mail.earliest(now),
         attempts: 0,
-        due: now,
+        due: mail.earliest(now),
         last_result: None,
     };
+    submissions::queued(work, &outgoing)?;
     put(work, &outgoing);
     work.notify(WorkEvent::OutgoingAdded);
     Ok(())
@@ -134,7 +151,9 @@ fn retry(work: &mut Workspace<'_>, number: OutgoingNumber) -> Result<(), TableEr
 fn settle(
     work: &mut Workspace<'_>,
     number: OutgoingNumber,
-    (settled, new): (&[String], Option<&OutgoingMail>),
+    settled: &[String],
+    failures: &[RecipientReport],
+    new: Option<&OutgoingMail>,
 ) -> Result<(), Abort> {
     let Some(mut outgoing) = stored(work, number)? else {
         return Ok(());
@@ -146,6 +165,7 @@ fn settle(
         return Ok(());
     }
     let is_over = recipients.is_empty();
+    submissions::settled(work, &outgoing.mail, settled, failures)?;
     remove(work, &outgoing);
     if !is_over {
         put(work, &outgoing);
@@ -153,7 +173,7 @@ fn settle(
     new.map_or(Ok(()), |new| enqueue(work, new))
 }
 
-fn stored(work: &Workspace<'_>, number: OutgoingNumber) -> Result<Option<Outgoing>, TableError> {
+pub(super) fn stored(work: &Workspace<'_>, number: OutgoingNumber) -> Result<Option<Outgoing>, TableError> {
     let row = work.stored().get(&key::outgoing(number))?;
     Ok(row.map(|row| rows_of_mail::decode(&row)).transpose()?)
 }

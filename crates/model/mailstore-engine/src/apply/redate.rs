@@ -41,6 +41,7 @@ pub(super) fn run(
         } else {
             to
         });
+        queued.due = queued.mail.earliest(queued.due);
         outgoing::put(work, &queued);
         work.notify(WorkEvent::OutgoingAdded);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::webhook::report;
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, annotation, append, login, outgoing, rights, script, tracking};
+use super::{Abort, annotation, append, login, outgoing, rights, script, submissions, tracking};
 use crate::layout::key;
 use crate::read;
 use mailstore::account::{Credentials, QuotaLimits};
@@ -16,7 +16,7 @@ use mailstore::name::MailboxName;
 use mailstore::outgoing::REQUEUED_RETENTION;
 use mailstore::reply::Reply;
 use mailstore::script::TrackingRecord;
-use mailstore::support::SupportCommand;
+use mailstore::support::{SubmissionStage, SupportCommand};
 use mailstore::webhook::EventKind;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<Reply, Abort> {
@@ -44,7 +44,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
             safeguards.secured = safeguards.secured.max(Some(*time));
         }
         // The history sees every command.
-        SupportCommand::PruneHistory => {}
+        SupportCommand::PruneHistory => submissions::prune(work)?,
     }
     Ok(Reply::Done)
 }
@@ -85,7 +85,8 @@ fn secure(
     Ok(Reply::Secured(inventory))
 }
 
-/// Removes the queued mail, and stores each message of which it has the only copy. Mail that cannot tell is left to the leader.
+/// Removes the queued mail, and stores each message of which it has the only copy. An entry without a fallback does not say whether it
+/// has, so the leader removes it afterwards.
 fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let (rows, now) = (work.stored(), work.counters.log_time);
     let (mut after, mut keys, mut messages) = (None, BTreeSet::new(), Vec::new());
@@ -95,6 +96,12 @@ fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
             continue;
         };
         outgoing::remove(work, &queued);
+        let stage = if queued.attempts == 0 {
+            SubmissionStage::Cancelled
+        } else {
+            SubmissionStage::Final
+        };
+        submissions::dropped(work, &queued.mail, stage, "the account was secured")?;
         if let Some(copy) = &fallback.copy
             && !read::is_tracked(rows, copy.key, now)?
             && keys.insert(copy.key)

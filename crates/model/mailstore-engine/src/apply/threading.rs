@@ -40,17 +40,13 @@ pub(super) fn join(
             .chain(&lineage.own)
             .filter_map(|id| links.find(work, *id).transpose());
         let thread = known.next().transpose()?.unwrap_or(lineage.thread);
-        if thread != lineage.thread {
-            work.joined_threads.insert(lineage.email, thread);
+        let own_thread = links.thread_of_topic(work, thread, lineage.topic)?;
+        if own_thread != lineage.thread {
+            work.joined_threads.insert(lineage.email, own_thread);
         }
         for &id in lineage.own.iter().chain(lineage.ancestors.first()) {
             if id != thread && links.find(work, id)?.is_none() {
-                links
-                    .rows
-                    .entry(id.0[0])
-                    .or_default()
-                    .push(ThreadLink { id, thread });
-                links.changed.insert(id.0[0]);
+                links.add(id, thread);
             }
         }
     }
@@ -68,6 +64,33 @@ pub(super) fn join(
 }
 
 impl Links {
+    /// The first topic keeps the thread, and each other one gets a thread that is derived from it.
+    fn thread_of_topic(
+        &mut self,
+        work: &Workspace<'_>,
+        thread: ThreadId,
+        topic: Option<ThreadId>,
+    ) -> Result<ThreadId, TableError> {
+        let Some(topic) = topic else { return Ok(thread) };
+        let key = thread.about(b"first");
+        match self.find(work, key)? {
+            Some(first) if first != topic => return Ok(thread.about(&topic.0)),
+            Some(_) => {}
+            None => self.add(key, topic),
+        }
+        Ok(thread)
+    }
+
+    /// Adds a link that [`find`](Self::find) has not found.
+    fn add(&mut self, id: ThreadId, thread: ThreadId) {
+        debug_assert!(self.rows.contains_key(&id.0[0]), "the row has been read");
+        self.rows
+            .entry(id.0[0])
+            .or_default()
+            .push(ThreadLink { id, thread });
+        self.changed.insert(id.0[0]);
+    }
+
     fn find(&mut self, work: &Workspace<'_>, id: ThreadId) -> Result<Option<ThreadId>, TableError> {
         let row = match self.rows.entry(id.0[0]) {
             Entry::Occupied(row) => row.into_mut(),

@@ -30,7 +30,8 @@ pub(crate) use script::{
     outgoing_due, outgoing_due_in, script, tracking, tracking_expiry, tracking_expiry_in,
 };
 pub(crate) use support::{
-    HISTORY_RINGS, TALLIES, all_history, all_history_items, all_removals, history_item, removal,
+    HISTORY_RINGS, SUBMISSION_LOG, TALLIES, all_history, all_history_items, all_removals, all_submissions,
+    history_item, removal, submission,
 };
 pub(crate) use undelete::{deleted_mailbox, deleted_mailboxes, deleted_messages, origins};
 pub(crate) use webhook::{WEBHOOK_QUEUE, webhook_event, webhook_events_after};

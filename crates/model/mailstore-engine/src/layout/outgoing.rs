@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::row::{read, write};
 use mailstore::codec::{proto, required};
 use mailstore::error::DecodeError;
-use mailstore::outgoing::{Outgoing, OutgoingNumber};
+use mailstore::outgoing::{Outgoing, OutgoingMail, OutgoingNumber};
 use mailstore::time::Timestamp;
 
 pub(crate) fn encode(outgoing: &Outgoing) -> Bytes {
@@ -21,11 +21,12 @@ pub(crate) fn encode(outgoing: &Outgoing) -> Bytes {
 
 pub(crate) fn decode(bytes: &Bytes) -> Result<Outgoing, DecodeError> {
     let row: proto::OutgoingRow = read(bytes)?;
+    let mail: OutgoingMail = required(row.mail, "mail")?;
     Ok(Outgoing {
         number: OutgoingNumber(row.number),
-        mail: required(row.mail, "mail")?,
         created: Timestamp(row.created),
-        lifetime_start: Timestamp(row.created),
+        lifetime_start: mail.earliest(Timestamp(row.created)),
+        mail,
         attempts: row.attempts,
         due: Timestamp(row.due),
         last_result: row.answer,

@@ -80,7 +80,10 @@ pub fn misdated_outgoing(
     wrong: &RangeInclusive<Timestamp>,
 ) -> Result<Vec<Outgoing>, ReadError> {
     let mut queue = outgoing_after(rows, None, usize::MAX)?;
-    queue.retain(|queued| wrong.contains(&queued.created) || wrong.contains(&queued.due));
+    queue.retain(|queued| {
+        wrong.contains(&queued.created)
+            || (wrong.contains(&queued.due) && queued.mail.hold_until() != Some(queued.due))
+    });
     Ok(queue)
 }
 

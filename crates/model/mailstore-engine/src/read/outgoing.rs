@@ -43,7 +43,7 @@ fn entry(rows: &dyn ReadRows, row: &Bytes) -> Result<Outgoing, ReadError> {
     let mut outgoing = rows_of_mail::decode(row)?;
     let released = counters(rows)?.and_then(|counters| counters.outgoing_released);
     if let (Route::Smarthost, Some(released)) = (outgoing.mail.route(), released) {
-        outgoing.lifetime_start = outgoing.created.max(released);
+        outgoing.lifetime_start = outgoing.lifetime_start.max(released);
     }
     Ok(outgoing)
 }
@@ -74,11 +74,12 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
     let Some(next) = next_outgoing(rows, route)? else {
         return Ok(None);
     };
-    // Entries are numbered in queueing order.
-    let mut oldest = next.created;
+    // Entries are numbered in queueing order, so only a scheduled one can be followed by one that was due earlier.
+    let mut oldest = next.mail.earliest(next.created);
     scan(rows, &key::all_outgoing(), &mut |_, value| {
-        oldest = rows_of_mail::decode(value)?.created;
-        Ok(false)
+        let queued = rows_of_mail::decode(value)?;
+        oldest = oldest.min(queued.lifetime_start);
+        Ok(queued.mail.hold_until().is_some())
     })?;
     Ok(Some(OutgoingQueue {
         next,

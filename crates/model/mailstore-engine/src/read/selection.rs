@@ -140,7 +140,11 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
 ///
 /// # Errors
 /// If the tables cannot be read.
-pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadError> {
+pub fn lost(
+    rows: &dyn ReadRows,
+    found: &FoundDeleted,
+    includes_old_drafts: bool,
+) -> Result<UidSet, ReadError> {
     let content = |record: &MessageRecord| (record.email_id, record.size);
     let mut hidden = BTreeSet::new();
     for (_, removal) in all_removals(rows)?
@@ -169,6 +173,10 @@ pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadErr
         .iter()
         .find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));
 
+    if !includes_old_drafts {
+        let old = super::drafts::superseded_drafts(rows)?;
+        records.retain(|record| lost.contains(&record.uid) || !old.contains(record.uid));
+    }
     // The last copy wins.
     records.sort_by_key(|record| {
         (
@@ -192,7 +200,7 @@ pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadErr
     Ok(lost.into_iter().collect())
 }
 
-fn each_message(
+pub(super) fn each_message(
     rows: &dyn ReadRows,
     mailbox: &Mailbox,
     visit: &mut dyn FnMut(FlagBits, MessageRecord),

@@ -103,6 +103,7 @@ fn script_commands() -> [Command; 3] {
         notify_owner: false,
         fallback: None,
         expansion: None,
+        submission: None,
     };
     let tracking = TrackingRecord {
         key: TRACKING_KEY,
@@ -133,6 +134,7 @@ fn settle(rows: &MemoryRows) -> Option<Command> {
         number: next.number,
         recipients: recipients.map(|to| to.address).collect(),
         report: None,
+        failures: Vec::new(),
     }))
 }
 

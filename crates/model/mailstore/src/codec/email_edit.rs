@@ -42,6 +42,7 @@ impl From<&EditCommand> for proto::EditCommand {
             shown_in: undelete.and_then(|policy| Some(policy.mailbox.as_ref()?.as_str().to_owned())),
             purge: undelete.is_some_and(|policy| policy.purge),
             trash_allowance: Some((&command.trash_allowance).into()),
+            charges_net_size: command.charges_net_size,
         }
     }
 }
@@ -66,6 +67,7 @@ impl TryFrom<proto::EditCommand> for EditCommand {
             unscripted: command.has_site_scripts.then(|| mailboxes(command.unscripted)),
             undelete: command.retains.then_some(self_service),
             trash_allowance: required(command.trash_allowance, "trash allowance")?,
+            charges_net_size: command.charges_net_size,
         })
     }
 }

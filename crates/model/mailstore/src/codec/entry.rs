@@ -232,6 +232,7 @@ impl TryFrom<Kind> for Command {
             Kind::NoteAttempt(note) => Self::Outgoing(note.into()),
             Kind::SettleOutgoing(settle) => Self::Outgoing(settle.try_into()?),
             Kind::ChangeOccasion(change) => Self::ImapSieveEvent(change.try_into()?),
+            Kind::ChangeSubmission(change) => Self::Outgoing(OutgoingCommand::Submission(Box::new(change))),
             Kind::RetryOutgoing(number) => Self::Outgoing(OutgoingCommand::Retry(OutgoingNumber(number))),
             Kind::Import(command) => Self::Import(command.try_into()?),
             Kind::ChangeDeleted(change) => Self::Undelete(change.try_into()?),

@@ -26,12 +26,15 @@ pub(super) fn outgoing_kind(command: &OutgoingCommand) -> Kind {
             due: due.0,
             answer: answer.clone(),
         }),
+        OutgoingCommand::Submission(change) => Kind::ChangeSubmission(change.as_ref().clone()),
         OutgoingCommand::Retry(number) => Kind::RetryOutgoing(number.0),
         OutgoingCommand::Settle {
             number,
             recipients,
             report,
+            failures,
         } => Kind::SettleOutgoing(proto::SettleOutgoing {
+            failures: failures.clone(),
             number: number.0,
             recipients: recipients.clone(),
             report: report.as_deref().map(proto::OutgoingMail::from),
@@ -43,6 +46,7 @@ pub(super) fn outgoing_kind(command: &OutgoingCommand) -> Kind {
             recipients: mail.recipients.iter().map(|to| to.address.clone()).collect(),
             report: Some(mail.as_ref().into()),
             is_requeue: true,
+            failures: Vec::new(),
             salvaged: None,
         }),
         OutgoingCommand::Salvage { origin, mail } => Kind::SettleOutgoing(proto::SettleOutgoing {
@@ -88,6 +92,7 @@ impl TryFrom<proto::SettleOutgoing> for OutgoingCommand {
             (report, _) => Self::Settle {
                 number,
                 recipients: settle.recipients,
+                failures: settle.failures,
                 report,
             },
         })
@@ -114,6 +119,7 @@ impl From<&OutgoingMail> for proto::OutgoingMail {
                 DeliveryContent::Inline(octets) => Content::Octets(octets.clone()),
             }),
             owner_hears: mail.notify_owner,
+            submission: mail.submission.as_deref().cloned(),
             fallback: mail.fallback.as_deref().map(Into::into),
             team_copy: mail.expansion.map(|expansion| proto::TeamCopy {
                 local_key: mail.local_key().map(|key| bytes_of(&key.0)),
@@ -145,6 +151,7 @@ impl TryFrom<proto::OutgoingMail> for OutgoingMail {
                 Content::Octets(octets) => DeliveryContent::Inline(octets),
             },
             notify_owner: mail.owner_hears,
+            submission: mail.submission.map(Box::new),
             fallback: optional(mail.fallback)?.map(Box::new),
             expansion: optional(mail.team_copy)?,
         })

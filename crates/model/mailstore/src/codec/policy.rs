@@ -111,6 +111,7 @@ impl From<&Lineage> for proto::Lineage {
             email_id: field::bytes_of(&lineage.email.0),
             thread: field::bytes_of(&lineage.thread.0),
             own: lineage.own.map(|id| field::bytes_of(&id.0)),
+            topic: lineage.topic.map(|id| field::bytes_of(&id.0)),
             ancestors: lineage
                 .ancestors
                 .iter()
@@ -128,6 +129,7 @@ impl TryFrom<proto::Lineage> for Lineage {
             email: field::email_id(&wire.email_id)?,
             thread: field::thread_id(&wire.thread)?,
             own: wire.own.as_deref().map(field::thread_id).transpose()?,
+            topic: wire.topic.as_deref().map(field::thread_id).transpose()?,
             ancestors: wire
                 .ancestors
                 .iter()

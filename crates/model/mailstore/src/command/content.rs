@@ -208,7 +208,9 @@ fn of_outgoing(command: &mut OutgoingCommand) -> Vec<&mut BlobId> {
             of_mail(mail).collect()
         }
         OutgoingCommand::Settle { report, .. } => report.iter_mut().flat_map(|mail| of_mail(mail)).collect(),
-        OutgoingCommand::RecordAttempt { .. } | OutgoingCommand::Retry(_) => Vec::new(),
+        OutgoingCommand::RecordAttempt { .. }
+        | OutgoingCommand::Retry(_)
+        | OutgoingCommand::Submission(_) => Vec::new(),
     }
 }
 

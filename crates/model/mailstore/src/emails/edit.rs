@@ -186,6 +186,8 @@ pub struct EditCommand {
     pub undelete: Option<SelfServicePolicy>,
     /// As for [`MessageCommand::Copy`].
     pub trash_allowance: QuotaUsage,
+    /// Whether the creations may use the quota that the destructions free, as from feature level 14 on.
+    pub charges_net_size: bool,
 }
 
 /// The copies of some Emails at one moment. No row leads from an EMAILID to its copies, so `apply` starts from these, and looks for

@@ -169,3 +169,32 @@ impl EmailQuery {
                 .any(|property| matches!(property, SortProperty::Keyword(test) if is_of_thread(test)))
     }
 }
+
+impl EmailQuery {
+    /// Returns whether its filter or its order depends on the content of messages.
+    #[must_use]
+    pub fn reads_messages(&self) -> bool {
+        let is_in_rows = |comparator: &Comparator| {
+            matches!(
+                comparator.property,
+                SortProperty::Received | SortProperty::Size | SortProperty::Keyword(_)
+            )
+        };
+        searches(&self.filter) || !self.sort.iter().all(is_in_rows)
+    }
+}
+
+fn searches(filter: &Filter) -> bool {
+    match filter {
+        Filter::All(operands) | Filter::Any(operands) | Filter::None(operands) => {
+            operands.iter().any(searches)
+        }
+        Filter::Found(_) => true,
+        Filter::InMailbox(_)
+        | Filter::InOtherMailbox(_)
+        | Filter::ReceivedBefore(_)
+        | Filter::SmallerThan(_)
+        | Filter::Keyword(_)
+        | Filter::HasAttachment => false,
+    }
+}

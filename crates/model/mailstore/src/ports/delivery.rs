@@ -101,6 +101,9 @@ pub trait Delivery: Send + Sync {
     /// The reason why the recipient is refused.
     async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal>;
 
+    /// Tells an account's history why a message was refused before it reached the storage. A failure is only logged.
+    async fn record_refusal(&self, account: AccountId, sender: &str, reason: &str);
+
     /// Starts uploading one message for these recipients, once per group that holds any of them.
     ///
     /// # Errors
@@ -129,6 +132,7 @@ pub trait MtaDirectory: Send + Sync {
     async fn sender_logins(&self, address: &EnvelopeAddress) -> Result<Vec<Address>, RecipientRefusal>;
 
     /// Decides whether a user who has logged in to the MTA from `client` may go on sending, and charges the recipients to their budget.
+    /// A dry run only checks that they fit.
     ///
     /// # Errors
     /// If that is unknown at present.
@@ -137,6 +141,7 @@ pub trait MtaDirectory: Send + Sync {
         login: &Address,
         client: IpAddr,
         recipients: u32,
+        is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError>;
 }
 

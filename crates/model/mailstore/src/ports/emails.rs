@@ -15,6 +15,7 @@ pub use crate::forwarding::VacationSwap;
 pub use crate::ids::{ModSeq, RequestId};
 pub use crate::policy::Guard;
 pub use crate::reply::Reply;
+pub use crate::support::{SubmissionChange, SubmissionList, SubmissionSelection};
 
 port! {
     pub macro email_calls in emails;
@@ -92,6 +93,18 @@ port! {
             request: RequestId,
             edit: &EditRequest,
         ) -> Result<Result<Edited, SendRefusal>, StoreError>;
+
+        /// Returns records of submissions. It needs feature level 14.
+        ///
+        /// # Errors
+        /// If the storage is unavailable.
+        async fn submissions(&self, caller: &Caller, selection: &SubmissionSelection) -> Result<SubmissionList, StoreError>;
+
+        /// Cancels or destroys a submission.
+        ///
+        /// # Errors
+        /// See [`OutgoingCommand::Submission`](crate::outgoing::OutgoingCommand::Submission).
+        async fn change_submission(&self, caller: &Caller, request: RequestId, change: &SubmissionChange) -> Result<Reply, StoreError>;
 
         /// Returns the account's addresses, vacation reply and key.
         ///

@@ -144,6 +144,13 @@ port! {
             account: AccountId,
             client: IpAddr,
             recipients: u32,
+            is_dry_run: bool,
         ) -> Result<SendingVerdict, StoreError>;
+
+        /// See [`Delivery::record_refusal`](super::Delivery::record_refusal).
+        ///
+        /// # Errors
+        /// If this node does not lead the account.
+        async fn record_refusal(&self, account: AccountId, sender: String, reason: String) -> Result<(), StoreError>;
     }
 }

@@ -221,7 +221,19 @@ impl Run<'_, '_> {
             for field in self.fields(part, &names, test.field_index)? {
                 let addresses = field.addresses();
                 self.budget.charge_scan(16 * addresses.len())?;
-                for address in addresses.iter().filter(|address| !address.local.is_empty()) {
+                let mut valid = addresses
+                    .iter()
+                    .filter(|address| !address.local.is_empty() && !address.domain.is_empty())
+                    .peekable();
+                // As in Dovecot, a field without a valid address is compared as a whole.
+                if valid.peek().is_none() && matches!(test.part, AddressPart::All) {
+                    let raw = field.parsed().map(|field| field.as_raw()).unwrap_or_default();
+                    self.budget.charge_scan(raw.len())?;
+                    if matching.offer(raw.replace(['\r', '\n'], "").trim().as_bytes(), &self.budget)? {
+                        break 'parts;
+                    }
+                }
+                for address in valid {
                     let value = self.address_part(address, test.part);
                     if let Some(value) = value
                         && matching.offer(value.as_bytes(), &self.budget)?

@@ -53,6 +53,10 @@ impl RunningCommand {
         let condition = match &concluded {
             Ok(condition) => *condition,
             Err(Disconnect::LoggedOut | Disconnect::PassedThrough) => Condition::Ok,
+            Err(Disconnect::Bye(Some(ResponseCode::Unavailable), _)) => {
+                mark_failed(&self.span, "unavailable");
+                Condition::No
+            }
             Err(Disconnect::Lost(_) | Disconnect::Bye(..) | Disconnect::Interrupted) => Condition::No,
             Err(Disconnect::Silent) => {
                 mark_failed(&self.span, "aborted");

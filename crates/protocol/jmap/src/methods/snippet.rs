@@ -1,5 +1,6 @@
 //! `SearchSnippet/get` (RFC 8621 §5).
 
+use std::collections::HashSet;
 use std::ops::Range;
 
 use mail_message::search::visible::{fold, fold_into};
@@ -70,8 +71,10 @@ impl Terms {
 }
 
 pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
-    let request: Request = call.parse(arguments)?;
+    let mut request: Request = call.parse(arguments)?;
     check_count(request.email_ids.len())?;
+    let mut seen = HashSet::new();
+    request.email_ids.retain(|id| seen.insert(call.id(id).to_owned()));
     let mut terms = Terms::default();
     terms.add_filter(
         &parse_filter(&request.filter, &|id| call.id(id).to_owned())?,

@@ -1,7 +1,9 @@
-//! Sending (RFC 8621 §7). A submission is final once it is queued, and no record of it is kept.
+//! Sending (RFC 8621 §7).
+
+mod future_release;
+mod records;
 
 use std::collections::{BTreeMap, HashSet};
-use std::future::ready;
 
 use bytes::Bytes;
 use mail_message::SentDate;
@@ -10,10 +12,12 @@ use mailstore::address::comparison_key;
 use mailstore::emails::edit::Edits;
 use mailstore::emails::{Profile, Selection, SendRefusal, Submission};
 use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::pasted::plain_address;
+use mailstore::support::SubmissionLabel;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::standard::{Changes, Get, Object, Query, QueryChanges, Set, SetResponse, patched, property, take};
+use super::standard::{Object, Set, SetResponse, patched, property, take};
 use super::{email, identity};
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
@@ -21,20 +25,9 @@ use crate::error::{CANNOT_SEND, Failure, SetError};
 use crate::limits::HEADER_BYTES_MAX;
 use crate::{dates, ids};
 
-/// The state of the objects, of which there are none.
-const STATE: &str = "none";
-const PROPERTIES: [&str; 10] = [
-    "id",
-    "identityId",
-    "emailId",
-    "threadId",
-    "envelope",
-    "sendAt",
-    "undoStatus",
-    "deliveryStatus",
-    "dsnBlobIds",
-    "mdnBlobIds",
-];
+pub(crate) use future_release::capability;
+pub(super) use records::{changes, get, query, query_changes};
+
 const RECIPIENTS_MAX: usize = 100;
 const AUTHOR_FIELDS: [&str; 4] = ["From", "Sender", "Resent-From", "Resent-Sender"];
 const RECIPIENT_FIELDS: [&str; 3] = ["To", "Cc", "Bcc"];
@@ -56,42 +49,6 @@ struct Path {
     parameters: Option<Object>,
 }
 
-pub(super) fn get(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
-    ready(
-        Get::parse(call, arguments).and_then(|request| request.respond(call, STATE, &PROPERTIES, Vec::new())),
-    )
-}
-
-pub(super) fn changes(
-    call: &mut Call<'_>,
-    arguments: Arguments,
-) -> impl Future<Output = MethodResult> + use<> {
-    ready(
-        call.parse(arguments)
-            .and_then(|request: Changes| request.unless_changed(STATE)),
-    )
-}
-
-pub(super) fn query(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
-    ready(
-        call.parse(arguments)
-            .and_then(|request: Query| request.page(call, STATE, Vec::new())),
-    )
-}
-
-pub(super) fn query_changes(
-    call: &mut Call<'_>,
-    arguments: Arguments,
-) -> impl Future<Output = MethodResult> + use<> {
-    ready(
-        call.parse(arguments)
-            .and_then(|request: QueryChanges| match request.since_query_state == STATE {
-                true => request.respond((STATE, 0), Vec::new(), Vec::new()),
-                false => Err(super::standard::CANNOT_CALCULATE),
-            }),
-    )
-}
-
 pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let on_success = OnSuccess {
         patches: take(&mut arguments, "onSuccessUpdateEmail")?,
@@ -99,7 +56,8 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     };
     let request = Set::parse(call, arguments)?;
     let mut response = SetResponse::new(request.if_in_state);
-    response.observe(call, STATE.to_owned())?;
+    let state = records::state(call).await?;
+    response.observe(call, state.clone())?;
     let mut filed = match on_success.patches.is_empty() && on_success.destroyed.is_empty() {
         true => None,
         false => Some(email::Outcome::begin(call, None).await?),
@@ -117,22 +75,26 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
         let is_filed_at_once = call.user.has_atomic_edits() && submissions.get(&email) == Some(&1);
         let mut at_once = email::Records::default();
         if is_filed_at_once {
-            on_success.add_to(&mut at_once, call, &name, email.as_deref());
+            on_success.add_to(&mut at_once, call, &format!("#{name}"), email.as_deref());
         }
         let mut sent = Box::pin(send(call, &record, at_once.edits())).await;
         if let (Ok((_, refusals)), Some(filed)) = (&mut sent, &mut filed) {
             filed.record(call, at_once, refusals)?;
             if !is_filed_at_once {
-                on_success.add_to(&mut afterwards, call, &name, email.as_deref());
+                on_success.add_to(&mut afterwards, call, &format!("#{name}"), email.as_deref());
             }
         }
         response.record_creation(call, name, sent.map(|(created, _)| created))?;
     }
-    for id in request.update.into_keys() {
-        response.record_update(id, Err(SetError::not_found().into()))?;
+    for (id, patch) in request.update {
+        let email = records::update(call, &id, &patch).await;
+        on_success.add_to(&mut afterwards, call, &id, email.as_deref().ok());
+        response.record_update(id, email.map(|_| Value::Null))?;
     }
     for id in request.destroy {
-        response.record_destruction(id, Err(SetError::not_found().into()))?;
+        let email = records::destroy(call, &id).await;
+        on_success.add_to(&mut afterwards, call, &id, email.as_deref().ok());
+        response.record_destruction(id, email.map(drop))?;
     }
     if let Some(filed) = filed {
         // The mail has left whatever becomes of these edits, and the client must not send it again.
@@ -144,7 +106,8 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
             Err(error) => ("error", error.after_changes().into_value()),
         });
     }
-    Ok(response.finish(STATE.to_owned()))
+    // No failure may hide that the mail has left. With the old state, the client only fetches these changes again.
+    Ok(response.finish(records::state(call).await.unwrap_or(state)))
 }
 
 /// What is to become of the Emails of successful submissions, by references to those.
@@ -154,14 +117,13 @@ struct OnSuccess {
 }
 
 impl OnSuccess {
-    /// Adds the edits for the submission with this creation ID.
-    fn add_to(&self, records: &mut email::Records, call: &Call<'_>, name: &str, email: Option<&str>) {
+    /// Adds the edits for the submission with this ID, or this reference to a creation.
+    fn add_to(&self, records: &mut email::Records, call: &Call<'_>, reference: &str, email: Option<&str>) {
         let Some(email) = email else { return };
-        let reference = format!("#{name}");
-        if let Some(patch) = self.patches.get(&reference) {
+        if let Some(patch) = self.patches.get(reference) {
             records.update(call, email, patch);
         }
-        if self.destroyed.contains(&reference) {
+        if self.destroyed.contains(reference) {
             records.destroy(call, email);
         }
     }
@@ -182,14 +144,16 @@ async fn send(
         record,
         &settable,
     )?;
-    let (user, envelope) = (call.user, property::<Option<Envelope>>(&record, "envelope")?);
+    let user = call.user;
+    let mut envelope = property::<Option<Envelope>>(&record, "envelope")?;
+    let now = user.service.parts.environment.now();
+    let parameters = envelope
+        .as_mut()
+        .and_then(|envelope| envelope.mail_from.parameters.as_mut());
+    let hold_until = future_release::take(parameters.filter(|_| user.has_submission_records()), now)?;
+    let identity_id = call.id(&property::<String>(&record, "identityId")?).to_owned();
     let profile = user.profile().await?;
-    let identity = identity::address(
-        user,
-        &profile,
-        call.id(&property::<String>(&record, "identityId")?),
-    )
-    .await?;
+    let identity = identity::address(user, &profile, &identity_id).await?;
     let identity = identity.ok_or_else(|| SetError::property("identityId", "there is no such identity"))?;
     let id =
         ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(SetError::no_email)?;
@@ -213,7 +177,17 @@ async fn send(
     }
     let content = user.store(outgoing(call, &stored, &profile)?).await?;
     let logged_recipients = recipients.join(",");
+    let label = SubmissionLabel {
+        id: records::new_id(now, user.service.random()),
+        identity: identity_id,
+        email: ids::email(id),
+        thread: ids::thread(email.thread),
+        submitted: now.0,
+        hold_until: hold_until.map(|time| time.0),
+    };
+    let created = records::created(&label);
     let submission = Submission {
+        label: user.has_submission_records().then_some(label),
         content,
         sender: sender.clone(),
         authors,
@@ -225,10 +199,6 @@ async fn send(
         event = "submitted", account = %user.account(), user = user.session.storage.address(), client = %user.client.address,
         sender, recipients = logged_recipients, protocol = "jmap", "mail event"
     );
-    let created = json!({
-        "id": ids::hex("E", &user.service.random::<12>()), "threadId": ids::thread(email.thread), "sendAt": dates::utc(user.service.now()),
-        "undoStatus": "final", "deliveryStatus": null, "dsnBlobIds": [], "mdnBlobIds": [],
-    });
     Ok((created, refusals))
 }
 
@@ -335,13 +305,16 @@ fn route(
                 .chain([&mail_from])
                 .any(|path| path.parameters.as_ref().is_some_and(|all| !all.is_empty()))
             {
-                return Err(SetError::property("envelope", "no SMTP parameter is supported"));
+                return Err(SetError::property(
+                    "envelope",
+                    "the only SMTP parameters are those of `submissionExtensions`",
+                ));
             }
             (
                 mail_from.email,
                 rcpt_to
                     .into_iter()
-                    .map(|path| email::split_mailbox(&path.email).1.to_owned())
+                    .map(|path| email::split_mailbox(&plain_address(&path.email)).1.to_owned())
                     .collect(),
             )
         }

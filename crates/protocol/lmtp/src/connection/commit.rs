@@ -1,7 +1,9 @@
 //! Commits a complete message and produces one reply per recipient. The commit runs in its own task, which outlives the
 //! connection.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use lmtp_wire::{Reply, ReplyCode};
@@ -19,6 +21,9 @@ use crate::role::Shared;
 use crate::session::Transaction;
 use crate::status::{Failure, with_support_code};
 use crate::transaction_id::TransactionId;
+
+/// How long a refusal waits for the histories of its recipients.
+const HISTORY_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A complete message ready for delivery, or the reason it cannot be delivered.
 pub(super) struct Commit {
@@ -103,7 +108,12 @@ async fn deliver(
             let none = DeliveryOutcome::Deferred(StoreError::OutcomeUnknown);
             report.report_remaining(&shared.rules.status.delivered(&none));
         }
-        Err(failure) => report.report_remaining(&shared.rules.status.failure(&failure)),
+        Err(failure) => {
+            if let Some(reason) = failure.lasting_reason() {
+                report.record_refusal(reason).await;
+            }
+            report.report_remaining(&shared.rules.status.failure(&failure));
+        }
     }
     end_call(&call, has_failed.then_some("unavailable"));
     commit
@@ -164,6 +174,23 @@ impl Report<'_> {
             // The channel has capacity for every reply, and none is needed if the client has disconnected.
             let _ = self.replies.try_send((index, reply.with_id(self.name)));
         }
+    }
+
+    async fn record_refusal(&self, reason: &str) {
+        let recipients = self
+            .transaction
+            .recipients
+            .iter()
+            .map(|accepted| &accepted.recipient);
+        let accounts = BTreeSet::from_iter(
+            recipients
+                .filter(|recipient| recipient.backend.is_none())
+                .map(|recipient| recipient.account),
+        );
+        let recorded = accounts
+            .into_iter()
+            .map(|account| self.shared.delivery.record_refusal(account, &self.sender, reason));
+        let _ = tokio::time::timeout(HISTORY_WAIT_MAX, futures::future::join_all(recorded)).await;
     }
 
     fn report_remaining(&mut self, reply: &Reply) {

@@ -70,6 +70,8 @@ impl Delivery for Fake {
         FakeRecipients.resolve(address, size).await
     }
 
+    async fn record_refusal(&self, _: mailstore::AccountId, _: &str, _: &str) {}
+
     async fn upload(
         &self,
         recipients: &[Recipient],

@@ -79,6 +79,16 @@ impl LookupRequest {
         }))
     }
 
+    /// Returns what it asks about, for traces and metrics.
+    pub(crate) fn subject(&self) -> &'static str {
+        match self.directory {
+            Some(DirectoryQuery::Domain(_)) => "domains",
+            Some(DirectoryQuery::Sender(_)) => "senders",
+            None if self.sending.is_some() => "policy",
+            None => "recipients",
+        }
+    }
+
     /// Formats the response. A table lookup returns the address itself, which works for existence checks and is a no-op
     /// for address rewriting.
     pub(crate) fn response(&self, status: RecipientStatus, over_quota: &str) -> String {
@@ -187,7 +197,7 @@ fn lines(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
         if line.is_empty() {
             let request = LookupRequest {
                 size,
-                sending: sending.is_asked.then_some(sending),
+                sending: sending.charging.is_some().then_some(sending),
                 ..LookupRequest::new(Form::Policy, recipient)
             };
             return Ok(Some((request, remaining)));

@@ -1,4 +1,4 @@
-//! The policy for users who send: Postfix asks before each recipient, with `policy_context=submission`.
+//! The policy for users who send. Postfix asks before each recipient and, with `policy_context=message`, again at the end of the message.
 
 use std::time::Duration;
 
@@ -7,51 +7,91 @@ use mailstore::ports::MtaDirectory;
 use mailstore::support::SendingVerdict;
 use tokio::time::timeout;
 
+use super::Outcome;
+
 const UNAVAILABLE: &str = "451 4.3.0 Sending cannot be checked at present, try again";
+
+/// When recipients count towards the sending limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Charging {
+    /// At RCPT, whatever becomes of the message: `policy_context=submission`.
+    EachRecipient,
+    /// Once the message is complete: `policy_context=message`.
+    WholeMessage,
+}
 
 /// The attributes of such a request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct SendingQuery {
-    /// Whether the request has that context.
-    pub(super) is_asked: bool,
+    /// `None` if the request has neither context.
+    pub(super) charging: Option<Charging>,
     login: String,
     client: String,
-    is_recipient: bool,
+    state: String,
+    recipients: u32,
 }
 
 impl SendingQuery {
     pub(super) fn read(&mut self, name: &[u8], value: &[u8]) {
+        let text = String::from_utf8_lossy(value);
         match name {
-            b"policy_context" => self.is_asked = value.eq_ignore_ascii_case(b"submission"),
-            b"protocol_state" => self.is_recipient = value == b"RCPT",
-            b"sasl_username" => self.login = String::from_utf8_lossy(value).into_owned(),
-            b"client_address" => self.client = String::from_utf8_lossy(value).into_owned(),
+            b"policy_context" if text.eq_ignore_ascii_case("submission") => {
+                self.charging = Some(Charging::EachRecipient)
+            }
+            b"policy_context" if text.eq_ignore_ascii_case("message") => {
+                self.charging = Some(Charging::WholeMessage)
+            }
+            b"protocol_state" => self.state = text.into_owned(),
+            b"recipient_count" => self.recipients = text.parse().unwrap_or_default(),
+            b"sasl_username" => self.login = text.into_owned(),
+            b"client_address" => self.client = text.into_owned(),
             _ => {}
         }
     }
 
-    /// Returns the action for Postfix. It permits nothing: that is left to the restrictions after it.
-    pub(super) async fn action(&self, directory: &dyn MtaDirectory, storage_max: Duration) -> &'static str {
-        if self.login.is_empty() {
-            return "dunno";
-        }
-        let Some((login, client)) = Address::parse(&self.login).zip(self.client.parse().ok()) else {
-            return UNAVAILABLE;
-        };
-        match timeout(
-            storage_max,
-            directory.admit_sender(&login, client, self.is_recipient.into()),
-        )
-        .await
-        {
-            Ok(Ok(SendingVerdict::Allowed)) => "dunno",
-            Ok(Ok(SendingVerdict::Forbidden)) => "550 5.7.1 This account may not send mail",
+    /// Returns the outcome, and the action for Postfix. That permits nothing, which is left to the restrictions after it.
+    pub(super) async fn action(
+        &self,
+        directory: &dyn MtaDirectory,
+        storage_max: Duration,
+    ) -> (Outcome, &'static str) {
+        match timeout(storage_max, self.verdict(directory)).await.ok().flatten() {
+            Some(SendingVerdict::Allowed) => (Outcome::Ok, "dunno"),
+            Some(SendingVerdict::Forbidden) => (Outcome::Refused, "550 5.7.1 This account may not send mail"),
             // Postfix then closes the connection.
-            Ok(Ok(SendingVerdict::LogInAgain)) => "421 4.7.0 The account has changed, log in again",
-            Ok(Ok(SendingVerdict::OverBudget)) => {
-                "450 4.7.1 This account has reached its hourly limit of recipients, try again later"
-            }
-            Ok(Ok(SendingVerdict::Unspecified) | Err(_)) | Err(_) => UNAVAILABLE,
+            Some(SendingVerdict::LogInAgain) => (
+                Outcome::Refused,
+                "421 4.7.0 The account has changed, log in again",
+            ),
+            Some(SendingVerdict::OverBudget) => (
+                Outcome::Refused,
+                "450 4.7.1 This would exceed the account's hourly limit of recipients, try again later",
+            ),
+            Some(SendingVerdict::TooManyRecipients) => (
+                Outcome::Refused,
+                "550 5.5.3 This account may not send to so many recipients in an hour",
+            ),
+            Some(SendingVerdict::Unspecified) | None => (Outcome::Unavailable, UNAVAILABLE),
         }
+    }
+
+    async fn verdict(&self, directory: &dyn MtaDirectory) -> Option<SendingVerdict> {
+        if self.login.is_empty() {
+            return Some(SendingVerdict::Allowed);
+        }
+        let (recipients, is_dry_run) = match (self.charging?, self.state.as_str()) {
+            (charging, "RCPT") => (1, charging == Charging::WholeMessage),
+            (Charging::WholeMessage, "END-OF-MESSAGE") => (self.recipients, false),
+            _ => (0, false),
+        };
+        directory
+            .admit_sender(
+                &Address::parse(&self.login)?,
+                self.client.parse().ok()?,
+                recipients,
+                is_dry_run,
+            )
+            .await
+            .ok()
     }
 }

@@ -3,10 +3,13 @@
 use mailstore::command::{Command, DeliveredCopy, MessageCommand, NewDelivery};
 use mailstore::name::MailboxName;
 use mailstore::numbering::discarded_outgoing_key;
-use mailstore::outgoing::{Outgoing, OutgoingMail, REQUEUED_RETENTION, requeued_key};
+use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, REQUEUED_RETENTION, requeued_key};
 use mailstore::plural::counted;
 use mailstore::ports::{DeliveryContent, StoredBlob};
 use mailstore::script::{TrackingKey, TrackingRecord};
+use mailstore::support::{
+    SubmissionChange, SubmissionRecord, SubmissionSelection, SubmissionStage, submission_change,
+};
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
@@ -32,6 +35,7 @@ impl Restorer {
         let known = earlier
             .map(|rows| read::outgoing_after(rows, None, usize::MAX))
             .transpose()?;
+        Box::pin(self.end_submissions(target, saved, known.as_deref().unwrap_or_default())).await?;
         let last_known = known.and_then(|known| Some(known.last()?.number));
         let is_secured = is_secured_since(&saved.state.rows, target)?;
         let mut after = None;
@@ -48,7 +52,9 @@ impl Restorer {
                     continue;
                 }
                 let mail = &outgoing.mail;
-                let passes_on = mail.expansion.is_some() || (mail.notify_owner && mail.fallback.is_some());
+                let passes_on = mail.expansion.is_some()
+                    || mail.submission.is_some()
+                    || (mail.notify_owner && mail.fallback.is_some());
                 // What was queued at an earlier time has been sent since, or is in the newest state.
                 match passes_on && self.at.is_none() {
                     true if is_secured => self.keep_entry(target, saved, outgoing).await?,
@@ -67,6 +73,53 @@ impl Restorer {
             target.fail(format!(
                 "{omitted} queued outgoing messages not restored: they may have been sent already"
             ));
+        }
+        Ok(())
+    }
+
+    /// Stops the scheduled mail that the saved history has cancelled or sent. `earlier` is the queue that both histories had.
+    async fn end_submissions(
+        &self,
+        target: &Target,
+        saved: Saved<'_>,
+        earlier: &[Outgoing],
+    ) -> Result<(), StoreError> {
+        let all = SubmissionSelection {
+            is_all: true,
+            ids: Vec::new(),
+        };
+        let mut ended = read::submissions(&saved.state.rows, &all)?.records;
+        ended.retain(|record| record.ended.is_some() && record.stage() != SubmissionStage::Lost);
+        for mail in earlier.iter().map(|queued| &queued.mail) {
+            // The record has expired, so the mail left that queue more than a day before the end of the history.
+            if let Some(label) = mail.submission.as_deref()
+                && read::submission(&saved.state.rows, &label.id)?.is_none()
+            {
+                ended.push(SubmissionRecord {
+                    label: Some(label.clone()),
+                    sender: mail.sender.clone(),
+                    stage: SubmissionStage::Final.into(),
+                    is_destroyed: true,
+                    ..SubmissionRecord::default()
+                });
+            }
+        }
+        ended.retain(|record| {
+            record
+                .label
+                .as_ref()
+                .is_some_and(|label| label.hold_until.is_some())
+        });
+        for record in ended {
+            tracing::info!(account = %target.id, number = record.number, stage = ?record.stage(), "scheduled mail stays as the backup has ended it");
+            let change = SubmissionChange {
+                kind: Some(submission_change::Kind::Adopt(record)),
+            };
+            self.change(
+                target,
+                Command::Outgoing(OutgoingCommand::Submission(Box::new(change))),
+            )
+            .await?;
         }
         Ok(())
     }

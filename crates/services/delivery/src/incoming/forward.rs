@@ -67,6 +67,7 @@ impl Incoming<'_> {
             notify_owner: true,
             fallback: None,
             expansion: None,
+            submission: None,
         }))
     }
 }

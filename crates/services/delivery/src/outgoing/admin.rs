@@ -19,7 +19,7 @@ use smarthost::Refusal;
 use super::Outbox;
 use super::report::STOPPED;
 use super::send::LOG_TARGET;
-use super::status::RecipientStatus;
+use super::status::{RecipientStatus, failures};
 use crate::queues::AccountQueue;
 use crate::srs::with_a_labels;
 
@@ -241,11 +241,13 @@ impl Outbox {
                 }
                 false => None,
             };
+            let failures = failures(&outgoing.mail, &statuses);
             let Outgoing { mail, .. } = outgoing;
             let settle = OutgoingCommand::Settle {
                 number,
                 recipients: mail.recipients.into_iter().map(|to| to.address).collect(),
                 report: report.map(Box::new),
+                failures,
             };
             self.store
                 .propose_for(Subject::Account(account), None, Command::Outgoing(settle))

@@ -14,6 +14,9 @@ use crate::owner_notices::date;
 
 /// The status of mail that an administrator has removed (RFC 3463 §3.1).
 pub(super) const STOPPED: &str = "5.0.0";
+/// The statuses of scheduled mail that may not leave when it is due.
+pub(super) const NOT_ALLOWED: &str = "5.7.0";
+pub(super) const OVER_BUDGET: &str = "5.5.3";
 /// The beginning of every report. Queued reports of all versions are recognized by it.
 pub(super) const FROM_PREFIX: &str = "From: Mail Delivery System <MAILER-DAEMON@";
 /// Maximum number of characters of the smarthost's reply that a report quotes.
@@ -66,6 +69,7 @@ impl Report<'_> {
             notify_owner: true,
             fallback: None,
             expansion: None,
+            submission: None,
         }
     }
 
@@ -194,6 +198,8 @@ pub(super) fn reason(refusal: &Refusal) -> String {
         (None, "5.1.1") => "there is no such address",
         (None, "5.4.6") => "the address passes its mail on in a circle",
         (None, "5.7.1") => "the recipient has rejected it",
+        (None, NOT_ALLOWED) => "the account may no longer send from this address",
+        (None, OVER_BUDGET) => "it exceeds the sending limit of the account",
         (None, STOPPED) => "an administrator removed it from the queue",
         (None, "5.1.3" | "5.1.7") => "the mail address is invalid",
         (None, "5.3.3") => "the next server cannot guarantee delivery in time",
@@ -259,6 +265,7 @@ mod tests {
                 notify_owner: true,
                 fallback: None,
                 expansion: None,
+                submission: None,
             },
             created: Timestamp(1_767_225_600_000),
             lifetime_start: Timestamp(1_767_225_600_000),

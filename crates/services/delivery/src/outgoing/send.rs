@@ -17,7 +17,7 @@ use throttle::Backoff;
 
 use super::original::Original;
 use super::report::reason;
-use super::status::RecipientStatus;
+use super::status::{RecipientStatus, failures};
 use super::{BACKOFF, Outbox, ThrottledProblem};
 use crate::queues::AccountQueue;
 
@@ -119,6 +119,11 @@ impl Outbox {
         };
         self.size_limit
             .record(connection.message_bytes_max(), self.store.steady_now());
+        let released = Box::pin(self.release(router, queue, &outgoing)).await;
+        if released != Ok(true) {
+            *kept = Some(connection);
+            return released.map(drop).map_err(SendFailure::Storage);
+        }
         let time = attempt_timeout(&outgoing.mail);
         let attempt = Attempt {
             count: outgoing.attempts.saturating_add(1),
@@ -127,10 +132,8 @@ impl Outbox {
             outgoing,
         };
         let _sending = Sending::begin(self, (queue.account, attempt.outgoing.number));
-        // Claims the message, so that no other leader sends it.
-        let claimed = self.commit_attempt(queue, &attempt, (attempt.until, None)).await;
-        // It may have been removed while the connection was made.
-        if claimed.is_err() || self.entry(queue.account, attempt.outgoing.number).await == Ok(None) {
+        let claimed = self.claim(queue, &attempt).await;
+        if claimed != Ok(true) {
             *kept = Some(connection);
             return claimed.map(drop).map_err(SendFailure::Storage);
         }
@@ -155,6 +158,16 @@ impl Outbox {
         Ok(())
     }
 
+    /// Commits the start of an attempt, so that no other leader sends the message. Returns whether it is still queued.
+    async fn claim(&self, queue: AccountQueue, attempt: &Attempt) -> Result<bool, StoreError> {
+        self.commit_attempt(queue, attempt, (attempt.until, None)).await?;
+        match self.entry(queue.account, attempt.outgoing.number).await {
+            // A cancellation is a promise, but an administrator's removal is not worth delaying all other mail.
+            Err(_) if attempt.outgoing.mail.hold_until().is_none() => Ok(true),
+            entry => Ok(entry?.is_some()),
+        }
+    }
+
     /// Gives up an account's expired mail while the smarthost is unreachable. One extra retry delay allows for a brief
     /// outage. Returns whether any mail was given up.
     async fn give_up_overdue(&self, router: &AccountRouter, queue: AccountQueue) -> bool {
@@ -174,12 +187,14 @@ impl Outbox {
                     .after(options.pause_max)
                     <= self.store.environment().expiry_now()
             };
-            let Some(outgoing) = oldest.filter(is_overdue) else {
+            let Some(outgoing) =
+                oldest.filter(|queued| is_overdue(queued) || queued.mail.hold_until().is_some())
+            else {
                 return has_given_up;
             };
             after = Some(outgoing.number);
-            if outgoing.due > now || outgoing.mail.route() == Route::Local {
-                // The previous leader may still be sending it, or it needs no smarthost.
+            if !is_overdue(&outgoing) || outgoing.due > now || outgoing.mail.route() == Route::Local {
+                // It is scheduled, the previous leader may still be sending it, or it needs no smarthost.
                 continue;
             }
             let unreachable = RecipientResult::Deferred(Refusal::local("4.4.1"));
@@ -293,9 +308,8 @@ impl Outbox {
             }
         };
         if !settled.is_empty() {
-            let settled = settled.iter().map(|(recipient, _)| recipient.address.clone());
-            let settled = (settled.collect(), report);
-            self.commit_statuses(router, queue, attempt, settled).await;
+            self.commit_statuses(router, queue, attempt, &settled, report)
+                .await;
         }
         if let Some((_, status)) = waiting.first() {
             let pause =
@@ -319,13 +333,15 @@ impl Outbox {
         router: &AccountRouter,
         queue: AccountQueue,
         attempt: &Attempt,
-        (recipients, mut report): (Vec<String>, Option<OutgoingMail>),
+        settled: &[(&OutgoingRecipient, RecipientStatus)],
+        mut report: Option<OutgoingMail>,
     ) {
         loop {
             let settle = OutgoingCommand::Settle {
                 number: attempt.outgoing.number,
-                recipients: recipients.clone(),
+                recipients: settled.iter().map(|(to, _)| to.address.clone()).collect(),
                 report: report.clone().map(Box::new),
+                failures: failures(&attempt.outgoing.mail, settled),
             };
             let Err(error) = router.record_outgoing(queue.account, settle).await else {
                 return;

@@ -1,6 +1,7 @@
 //! The delivery status of a message for one recipient.
 
-use mailstore::outgoing::{DsnNotify, OutgoingRecipient};
+use mailstore::outgoing::{DsnNotify, OutgoingMail, OutgoingRecipient};
+use mailstore::support::{RecipientOutcome, RecipientReport};
 use smarthost::{RecipientResult, Refusal};
 
 /// The delivery status of a message for one recipient.
@@ -18,6 +19,23 @@ pub(super) enum RecipientStatus {
 
 /// All values that [`RecipientStatus::label`] returns.
 pub(super) const LABELS: [&str; 4] = ["sent", "deferred", "refused", "expired"];
+
+/// Returns what the record of a submission is to say about the recipients that have failed.
+pub(super) fn failures(
+    mail: &OutgoingMail,
+    statuses: &[(&OutgoingRecipient, RecipientStatus)],
+) -> Vec<RecipientReport> {
+    let failed = statuses
+        .iter()
+        .filter(|(_, status)| mail.submission.is_some() && status.is_failure());
+    failed
+        .map(|(to, status)| RecipientReport {
+            address: to.address.clone(),
+            outcome: RecipientOutcome::Failed.into(),
+            reason: status.refusal().map(super::report::reason).unwrap_or_default(),
+        })
+        .collect()
+}
 
 impl RecipientStatus {
     /// Returns the status for an SMTP reply. `is_expired`: there is no time left for another attempt.

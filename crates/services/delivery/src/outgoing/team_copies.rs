@@ -114,7 +114,7 @@ impl Outbox {
         Ok(())
     }
 
-    fn attempt_on(&self, outgoing: Outgoing) -> Attempt {
+    pub(super) fn attempt_on(&self, outgoing: Outgoing) -> Attempt {
         let until = self.store.steady_now().after(attempt_timeout(&outgoing.mail));
         Attempt {
             count: outgoing.attempts.saturating_add(1),

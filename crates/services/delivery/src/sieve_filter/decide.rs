@@ -350,6 +350,7 @@ impl<'a> DecisionBuilder<'a> {
             notify_owner: false,
             fallback: None,
             expansion: None,
+            submission: None,
         });
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use mailstore::StoreError;
 use mailstore::script::ScriptName;
-use mailstore::support::clipped;
+use mailstore::support::{InventoryItem, clipped};
 use mailstore_engine::read;
 use sieve::Location;
 
@@ -14,16 +14,17 @@ use crate::incoming::Owner;
 const TARGETS_MAX: usize = 50;
 
 impl SieveFilter {
-    /// Returns the literal targets of a script and of what it includes, and whether there may be others.
+    /// Returns the literal targets of a script and of what it includes, whether there may be others, and whether it replies.
     /// Personal includes count only with `follows_own`.
     pub(crate) async fn targets(
         &self,
         owner: Owner<'_>,
         name: &str,
         follows_own: bool,
-    ) -> Result<(Vec<String>, bool), StoreError> {
+    ) -> Result<InventoryItem, StoreError> {
         let mut open = vec![(Location::Personal, name.to_owned())];
         let (mut seen, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        let mut replies = false;
         while let Some((location, name)) = open.pop() {
             let is_personal = location == Location::Personal;
             let Some(name) = ScriptName::parse(&name).filter(|_| seen.insert((is_personal, name.clone())))
@@ -41,6 +42,7 @@ impl SieveFilter {
                 .as_ref()
                 .map_or_else(|| vec![None], |script| script.targets());
             targets.extend(found.into_iter().map(|target| target.as_deref().map(clipped)));
+            replies |= script.as_ref().is_some_and(|script| script.replies());
             let includes = script.iter().flat_map(|script| script.includes());
             open.extend(
                 includes
@@ -48,10 +50,12 @@ impl SieveFilter {
                     .cloned(),
             );
         }
-        let has_others = targets.remove(&None) || targets.len() > TARGETS_MAX;
-        Ok((
-            targets.into_iter().flatten().take(TARGETS_MAX).collect(),
-            has_others,
-        ))
+        let has_unknown_targets = targets.remove(&None) || targets.len() > TARGETS_MAX;
+        Ok(InventoryItem {
+            targets: targets.into_iter().flatten().take(TARGETS_MAX).collect(),
+            has_unknown_targets,
+            replies,
+            ..InventoryItem::default()
+        })
     }
 }

@@ -121,7 +121,9 @@ impl VisibleCondition {
         let lacks_word = self.words.clone().any(|query| hint.rules_out(query));
         let hides_nothing = hint.rules_out(self.truncated) || hint.rules_out(self.literal);
         (lacks_word && hides_nothing
-            || self.words.is_empty() && !self.folded.contains(' ') && hint.rules_out(self.literal))
+            || self.words.is_empty()
+                && !self.folded.contains([' ', '\'', '"', '-'])
+                && hint.rules_out(self.literal))
         .then_some(false)
     }
 

@@ -32,7 +32,9 @@ impl Node {
                         }
                     };
                     known.insert(item.name.clone(), targets.clone());
-                    (item.targets, item.has_unknown_targets) = targets;
+                    item.targets = targets.targets;
+                    item.has_unknown_targets = targets.has_unknown_targets;
+                    item.replies = targets.replies;
                     inventory.items.push(item);
                 }
                 InventoryKind::Identity => inventory.items.extend(identities(&item.detail)),

@@ -121,6 +121,7 @@ pub(crate) async fn take_outgoing(world: &World, account: AccountId) -> Vec<Outg
             number: next.number,
             recipients: recipients.map(|recipient| recipient.address.clone()).collect(),
             report: None,
+            failures: Vec::new(),
         };
         let entry = Entry {
             subject: subject.clone(),

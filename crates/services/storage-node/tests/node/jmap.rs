@@ -3,12 +3,16 @@
 mod access;
 mod changes;
 mod contention;
+mod draft_versions;
 mod drafts;
 mod edits;
+mod every_method;
 mod filing;
 mod reading;
 mod scripts;
 mod sending;
+mod submissions;
+mod typing;
 mod vacation;
 mod webmail;
 

@@ -260,6 +260,7 @@ fn mail(recipients: &[&str], content: DeliveryContent) -> OutgoingMail {
         // The account has a copy.
         fallback: Some(Box::default()),
         expansion: None,
+        submission: None,
     }
 }
 

@@ -636,6 +636,7 @@ fn external_copy() -> OutgoingMail {
         notify_owner: false,
         fallback: None,
         expansion: Some(Expansion::TeamRelayed),
+        submission: None,
     }
 }
 
@@ -695,6 +696,7 @@ async fn backlog_for_the_smarthost_does_not_delay_local_members() {
             number,
             recipients,
             report: None,
+            failures: Vec::new(),
         }),
     )
     .await;

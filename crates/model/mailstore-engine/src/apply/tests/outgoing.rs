@@ -33,6 +33,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
         notify_owner: true,
         fallback: None,
         expansion: None,
+        submission: None,
     }
 }
 
@@ -64,6 +65,7 @@ impl Fixture {
             number,
             recipients: recipients.iter().map(|&address| address.into()).collect(),
             report: report.map(Box::new),
+            failures: Vec::new(),
         };
         assert_eq!(self.run(Command::Outgoing(settle)), Ok(Reply::Done));
     }

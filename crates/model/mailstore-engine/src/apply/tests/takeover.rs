@@ -80,6 +80,7 @@ fn salvaged_mail_is_queued_once_unless_the_account_has_had_it() {
         notify_owner: true,
         fallback: None,
         expansion: None,
+        submission: None,
     };
     let mut fixture = Fixture::new();
     let delivery = mailstore::command::NewDelivery {

@@ -74,4 +74,6 @@ kinds! {
     HISTORY_ITEM = 111,
     TALLIES = 112,
     REMOVAL = 113,
+    SUBMISSION_LOG = 114,
+    SUBMISSION = 115,
 }

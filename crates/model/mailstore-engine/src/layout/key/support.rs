@@ -26,3 +26,13 @@ pub(crate) fn removal(id: &str) -> Vec<u8> {
 pub(crate) fn all_removals() -> KeyRange {
     of_kind(kind::REMOVAL)
 }
+
+pub(crate) const SUBMISSION_LOG: &[u8] = &[kind::SUBMISSION_LOG];
+
+pub(crate) fn submission(id: &[u8]) -> Vec<u8> {
+    [&[kind::SUBMISSION], id].concat()
+}
+
+pub(crate) fn all_submissions() -> KeyRange {
+    of_kind(kind::SUBMISSION)
+}

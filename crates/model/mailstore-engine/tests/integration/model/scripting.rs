@@ -208,6 +208,7 @@ fn mail(recipients: &[String]) -> OutgoingMail {
         notify_owner: false,
         fallback: None,
         expansion: None,
+        submission: None,
     }
 }
 
@@ -352,6 +353,7 @@ impl Scripting {
             number: next.number,
             recipients: settled.to_vec(),
             report: reports.then(|| Box::new(mail(&to))),
+            failures: Vec::new(),
         };
         // The second time is a no-op.
         for _ in 0..2 {

@@ -64,6 +64,7 @@ pub fn edit_command() -> BoxedStrategy<Box<EditCommand>> {
     let command = parts.prop_map(
         |(edits, outgoing, located, unscripted, undelete, trash_allowance)| {
             Box::new(EditCommand {
+                charges_net_size: true,
                 edits,
                 outgoing,
                 located,

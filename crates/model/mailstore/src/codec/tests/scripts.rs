@@ -97,6 +97,7 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
                 notify_owner,
                 fallback,
                 expansion: None,
+                submission: None,
             }
         },
     )
@@ -182,6 +183,7 @@ pub fn outgoing_command() -> impl Strategy<Value = OutgoingCommand> {
                 number,
                 recipients,
                 report,
+                failures: Vec::new(),
             }
         }),
     ]

@@ -9,6 +9,7 @@ use mail_builder::headers::url::URL;
 use mail_message::email::EmailAddress;
 use mail_message::entity::{HeaderField, fields_named, header_fields};
 use mailstore::address::with_ascii_domain;
+use mailstore::pasted::plain_address;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -241,7 +242,7 @@ fn bounded<'a>(fields: impl Iterator<Item = HeaderField<'a>>) -> impl Iterator<I
 /// to which nothing can be sent.
 fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
     let written = addresses.into_iter().map(|Address { name, email }| {
-        let typed = email.unwrap_or_default();
+        let typed = plain_address(&email.unwrap_or_default());
         let (typed_name, email) = split_mailbox(&typed);
         let name = name
             .as_deref()

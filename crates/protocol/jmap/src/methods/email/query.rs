@@ -6,6 +6,7 @@ use mailstore::emails::query::{
     Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty, Window,
 };
 use mailstore::message::EmailId;
+use mailstore::pasted::is_invisible;
 use mailstore::search::SearchKey;
 use serde_json::Value;
 
@@ -259,14 +260,19 @@ impl FilterBuilder for Builder<'_> {
 
 /// Splits a text into words, and phrases in matching quotes (RFC 8621 §4.4.1).
 fn terms(text: &str) -> Vec<String> {
-    let (mut terms, mut rest) = (Vec::new(), text.trim_start());
+    // Phones replace quotation marks as they are typed.
+    let text = text
+        .replace(is_invisible, "")
+        .replace(['“', '”', '„', '«', '»'], "\"");
+    let mut terms = Vec::new();
+    let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
         let (term, after) = phrase(rest, first).unwrap_or_else(|| {
             let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
             // Webmail marks a prefix in this way, and every term is a substring anyway.
             (word.trim_end_matches('*').to_owned(), after)
         });
-        terms.extend(Some(term).filter(|term| !term.is_empty()));
+        terms.extend(Some(term.trim().to_owned()).filter(|term| !term.is_empty()));
         rest = after.trim_start();
     }
     terms

@@ -17,7 +17,7 @@ use crate::teams::{ANNA, BEN, HOUR, INFO, OUTSIDE, Office};
 async fn verdict(office: &Office, user: &str) -> SendingVerdict {
     office
         .router
-        .admit_sender(&address(user), Ipv6Addr::LOCALHOST.into(), 1)
+        .admit_sender(&address(user), Ipv6Addr::LOCALHOST.into(), 1, false)
         .await
         .expect("a verdict")
 }

@@ -14,7 +14,7 @@ impl User {
         assert!(!raw.replace("\r\n", "").contains(['\r', '\n', '\0']), "{raw:?}");
     }
 
-    async fn draft(&mut self, mut record: Value) -> String {
+    pub(super) async fn draft(&mut self, mut record: Value) -> String {
         record["mailboxIds"] = json!({ self.mailbox("Drafts").await: true });
         let response = self.ok("Email/set", json!({ "create": { "d": record } })).await;
         text(&response["created"]["d"]["id"])

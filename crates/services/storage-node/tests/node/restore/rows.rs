@@ -72,6 +72,8 @@ fn rule(kind: &str) -> Rule {
         &["DELETED", "REMOVAL"],
         // Personal data with a shorter life than backups.
         &["HISTORY_RINGS", "HISTORY_ITEM", "TALLIES"],
+        // A restore creates those of the mail that it queues.
+        &["SUBMISSION", "SUBMISSION_LOG"],
         // Secrets that the new account generates itself.
         &["ACCESS_KEY", "BODY_KEYS"],
         // Offloaded mail is restored to the nodes.

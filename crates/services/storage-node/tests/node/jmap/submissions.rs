@@ -1,0 +1,229 @@
+//! The records of submissions, and scheduled mail.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use mailstore::login::{ProtocolSwitch, Protocols};
+use mailstore::ports::{Administration, ScriptAdministration, SecretChange, SupportAdministration};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{Site, User, only, text};
+use crate::support::{DEMO, by_address};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+impl User {
+    /// Submits a message to users of example.net, and returns the response.
+    async fn offer(&mut self, users: &[&str], parameters: Value) -> Value {
+        let email = self.import(&format!("From: {DEMO}\r\n\r\ntext\r\n")).await;
+        let identity = self.ok("Identity/get", json!({})).await["list"][0]["id"].take();
+        let to = Vec::from_iter(
+            users
+                .iter()
+                .map(|user| json!({ "email": format!("{user}@example.net") })),
+        );
+        let envelope = json!({ "mailFrom": { "email": DEMO, "parameters": parameters }, "rcptTo": to });
+        self.call(
+            "EmailSubmission/set",
+            json!({ "create": { "s": { "identityId": identity, "emailId": email, "envelope": envelope } } }),
+        )
+        .await
+    }
+
+    pub(super) async fn schedule(&mut self, users: &[&str], seconds: u64) -> String {
+        let response = self.offer(users, json!({ "HOLDFOR": seconds.to_string() })).await;
+        assert!(response["created"].is_object(), "{response}");
+        text(&response["created"]["s"]["id"])
+    }
+
+    async fn submission(&mut self, id: &str) -> Value {
+        self.ok("EmailSubmission/get", json!({ "ids": [id] })).await["list"][0].clone()
+    }
+
+    async fn cancel(&mut self, id: &str) -> Value {
+        self.call(
+            "EmailSubmission/set",
+            json!({ "update": { id: { "undoStatus": "canceled" } } }),
+        )
+        .await
+    }
+}
+
+/// Case 255.
+#[tokio::test(start_paused = true)]
+async fn record_follows_each_recipient_and_lasts_a_day() {
+    let mut site = Site::new(1).await;
+    site.smarthost.set_down(true);
+    let response = site.user.offer(&["ada", "nobody"], Value::Null).await;
+    let id = text(&response["created"]["s"]["id"]);
+    let queued = site.user.submission(&id).await;
+    assert_eq!(queued["deliveryStatus"]["ada@example.net"]["delivered"], "queued");
+    let filter = json!({ "filter": { "emailIds": [queued["emailId"]] } });
+    assert_eq!(
+        site.user.ok("EmailSubmission/query", filter).await["ids"],
+        json!([id])
+    );
+    let since = |state: &str| json!({ "sinceState": response[state] });
+    assert_eq!(
+        site.user.ok("EmailSubmission/changes", since("oldState")).await["created"],
+        json!([id])
+    );
+
+    site.smarthost.set_down(false);
+    sleep(2 * MINUTE).await;
+    let status = site.user.submission(&id).await["deliveryStatus"].take();
+    assert_eq!(status["ada@example.net"]["delivered"], "unknown");
+    assert_eq!(
+        status["nobody@example.net"],
+        json!({ "delivered": "no", "displayed": "unknown", "smtpReply": "550 5.1.1 no" })
+    );
+    for (hours, change) in [(23, "updated"), (2, "destroyed")] {
+        sleep(Duration::from_hours(hours)).await;
+        site.user.schedule(&["ada"], 0).await;
+        assert_eq!(
+            site.user.ok("EmailSubmission/changes", since("newState")).await[change],
+            json!([id])
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
+    let mut site = Site::adjusted(1, true, |world| {
+        let name = world.names()[0].clone();
+        world.machine_mut(&name).options.node.outgoing.lifetime = Duration::from_hours(1);
+    })
+    .await;
+    let id = site.user.schedule(&["ada", "busy"], 4 * 3600).await;
+    let router = site.world.router();
+    let queue: Vec<_> = router
+        .queue_list(None, Default::default())
+        .await
+        .expect("a list")
+        .try_collect()
+        .await
+        .expect("entries");
+    router
+        .queue_retry(&by_address(DEMO), queue[0].number)
+        .await
+        .expect("accepted");
+    site.user.schedule(&["bob"], 0).await;
+    sleep(239 * MINUTE).await;
+    assert_eq!(site.smarthost.recipients(), ["bob@example.net"]);
+    assert_eq!(site.user.submission(&id).await["undoStatus"], "pending");
+    sleep(2 * MINUTE).await;
+    assert_eq!(
+        site.smarthost.recipients(),
+        ["bob@example.net", "ada@example.net"]
+    );
+    assert_eq!(
+        site.user.submission(&id).await["deliveryStatus"]["busy@example.net"]["delivered"],
+        "queued"
+    );
+    assert_eq!(
+        site.user.cancel(&id).await["notUpdated"][&id]["type"],
+        "cannotUnsend"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn budget_is_charged_when_mail_is_due() {
+    let mut site = Site::new(1).await;
+    site.world
+        .router()
+        .account_set_sending_limit(&by_address(DEMO), Some(2))
+        .await
+        .expect("a limit");
+    let late = site.user.schedule(&["late"], 60).await;
+    site.user.schedule(&["ada", "bob"], 0).await;
+    sleep(5 * MINUTE).await;
+    assert_eq!(site.user.submission(&late).await["undoStatus"], "pending");
+    sleep(30 * MINUTE).await;
+    assert_eq!(site.smarthost.taken().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_mail_ends_with_the_right_to_send() {
+    let mut site = Site::new(1).await;
+    let router = site.world.router();
+    let stolen = site.user.schedule(&["ada"], 60).await;
+    router
+        .account_secure(
+            &by_address(DEMO),
+            Some(SecretChange::password("a new password".to_owned())),
+        )
+        .await
+        .expect("secured");
+    let mut owner = User::named(&site.world, DEMO, "a new password");
+    assert_eq!(owner.submission(&stolen).await["undoStatus"], "canceled");
+    let id = owner.schedule(&["ada"], 60).await;
+    let off = ProtocolSwitch {
+        on: Protocols::NONE,
+        off: only("submission"),
+    };
+    router
+        .account_switch_protocols(&by_address(DEMO), off)
+        .await
+        .expect("switched");
+    sleep(2 * MINUTE).await;
+    assert_eq!(
+        owner.submission(&id).await["deliveryStatus"]["ada@example.net"]["delivered"],
+        "no"
+    );
+    assert!(site.smarthost.taken().is_empty());
+    assert_eq!(
+        owner
+            .query(json!({ "filter": { "body": "\"may no longer send\"" } }))
+            .await
+            .len(),
+        1
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_time_sends_nothing() {
+    let mut site = Site::new(1).await;
+    for parameters in [
+        json!({ "HOLDFOR": "-1" }),
+        json!({ "HOLDFOR": u64::MAX }),
+        json!({ "holduntil": "2030-01-01T10:00:00" }),
+        json!({ "HOLDUNTIL": "9000-01-01T10:00:00Z" }),
+        json!({ "HOLDFOR": "1", "holdfor": "2" }),
+    ] {
+        assert_eq!(
+            site.user.offer(&["ada"], parameters).await["notCreated"]["s"]["properties"],
+            json!(["envelope"])
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn mail_is_either_cancelled_or_sent_across_restarts() {
+    let mut site = Site::new(3).await;
+    let mut sent = BTreeSet::new();
+    for round in 0..12 {
+        let user = format!("user{round}");
+        let id = site.user.schedule(&[&user], 20).await;
+        let due = tokio::time::Instant::now() + Duration::from_secs(20);
+        if round % 4 == 0 {
+            let name = site.world.names()[round / 4].clone();
+            site.world.cut_power(&name).await;
+            site.world.boot(&name).await.expect("it boots");
+        }
+        let lead = [2000, 200, 50, 20, 10, 5, 2, 1, 0].get(round).copied();
+        tokio::time::sleep_until(lead.map_or(due + Duration::from_secs(2), |lead| {
+            due - Duration::from_millis(lead)
+        }))
+        .await;
+        if site.user.cancel(&id).await["updated"].is_null() {
+            sent.insert(format!("{user}@example.net"));
+        }
+    }
+    sleep(MINUTE).await;
+    let mut received = site.smarthost.recipients();
+    received.sort();
+    assert!((1..12).contains(&sent.len()), "{sent:?}");
+    assert_eq!(received, Vec::from_iter(sent));
+}

@@ -1,0 +1,144 @@
+//! Text as people type, paste and send it.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::{Site, User, text};
+use crate::support::DEMO;
+
+/// Case 250.
+#[tokio::test(start_paused = true)]
+async fn any_typed_password_logs_in() {
+    let site = Site::new(1).await;
+    for (number, password) in [
+        "100₽-abcdef",
+        "chat🐈noir",
+        "שלום-abc-123",
+        "मेरा₹पासवर्ड",
+        "l’été\u{a0}2027",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        site.world
+            .add_account(&format!("{number}@example.org"), password)
+            .await
+            .expect(password);
+        let pasted = format!("\u{202a}{number}@example.org\u{202c}");
+        assert!(
+            User::named(&site.world, &pasted, password)
+                .0
+                .account()
+                .await
+                .is_some(),
+            "{password}"
+        );
+    }
+}
+
+/// Case 260.
+#[tokio::test(start_paused = true)]
+async fn search_ignores_the_keyboard() {
+    let mut site = Site::new(1).await;
+    for name in ["O’Brien Jean–Luc", "O'Brien Jean-Luc"] {
+        site.user
+            .import(&format!(
+                "Content-Type: text/plain; charset=utf-8\r\n\r\n{name}\r\n"
+            ))
+            .await;
+    }
+    for typed in [
+        "O'Brien",
+        "o’brien",
+        "Jean-Luc",
+        "“Brien Jean”",
+        "«\u{a0}Brien Jean\u{a0}»",
+        "\u{202a}Brien\u{202c}",
+    ] {
+        assert_eq!(
+            site.user
+                .query(json!({ "filter": { "text": typed } }))
+                .await
+                .len(),
+            2,
+            "{typed}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pasted_recipient_gets_the_mail() {
+    let mut site = Site::new(1).await;
+    for typed in [
+        "\u{202d}ada@example.net\u{202c}",
+        "ada＠example。net",
+        "ada@example.net\u{200b}\u{a0}",
+    ] {
+        let draft = site
+            .user
+            .draft(json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }] }))
+            .await;
+        assert_eq!(site.user.submit(&draft, Value::Null).await, Value::Null);
+    }
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(site.smarthost.recipients(), ["ada@example.net"; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sloppy_name_hides_no_address() {
+    let mut site = Site::new(1).await;
+    for name in [
+        "Shop [News]",
+        ".Shop",
+        "Shop :-)",
+        "Shop (News",
+        "Shop 5\" tablets",
+    ] {
+        let id = site
+            .user
+            .import(&format!("To: {name} <news@example.net>, ada@example.net\r\n\r\n"))
+            .await;
+        let to = site.user.email(&id, &["to"]).await["to"].take();
+        assert_eq!(
+            [&to[0]["email"], &to[1]["email"]],
+            ["news@example.net", "ada@example.net"],
+            "{name}"
+        );
+    }
+}
+
+/// Case 259.
+#[tokio::test(start_paused = true)]
+async fn another_subject_begins_another_thread() {
+    let mut site = Site::new(1).await;
+    let mut threads = Vec::new();
+    for (id, parent, subject, expected) in [
+        ("a", "", "Dinner", 0),
+        ("b", "a", "AW: [EXTERN] RE : dinner", 0),
+        ("c", "b", "Your tax return", 2),
+        ("d", "c", "Re: Your tax return", 2),
+        ("e", "b", "回复：Dinner", 0),
+        ("f", "a", "", 0),
+        ("scanner", "", "Scan 1", 6),
+        ("scanner", "", "Scan 2", 7),
+    ] {
+        let reply = if parent.is_empty() {
+            String::new()
+        } else {
+            format!("In-Reply-To: <{parent}@x>\r\n")
+        };
+        let email = site
+            .user
+            .import(&format!(
+                "Message-ID: <{id}@x>\r\n{reply}Subject: {subject}\r\n\r\n"
+            ))
+            .await;
+        threads.push(text(&site.user.email(&email, &["threadId"]).await["threadId"]));
+        assert_eq!(
+            threads.iter().position(|thread| Some(thread) == threads.last()),
+            Some(expected),
+            "{subject}"
+        );
+    }
+}
