@@ -191,6 +191,13 @@ tls:
     kind: Issuer
     # API group of the issuer.
     group: cert-manager.io
+  # The CAs that pods trust with `tls.clusterIssuer`.
+  trustBundle:
+    # ConfigMap with the CAs that pods trust, which lets the issuer's CA change its key. If empty, a pod trusts only the
+    # CA of one issued certificate.
+    configMap: ""
+    # Key of the CAs in that ConfigMap.
+    key: ca.crt
   # Secret of type kubernetes.io/tls with the client-facing certificate. Defaults to the certificate in
   # `tls.clusterSecret`, or on a standalone server to one from the CA in its data directory.
   mailSecret: ""

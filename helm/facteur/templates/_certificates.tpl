@@ -27,6 +27,24 @@ proxy
         path: {{ index . 1 }}.key
 {{- end -}}
 
+{{/* Projects the CAs that pods trust under cert-manager. Arguments: root context, the Secret to use without a bundle. */}}
+{{- define "facteur.trustedAuthorities" -}}
+{{- $bundle := (index . 0).Values.tls.trustBundle | default dict -}}
+{{- if $bundle.configMap -}}
+- configMap:
+    name: {{ $bundle.configMap }}
+    items:
+      - key: {{ $bundle.key | default "ca.crt" }}
+        path: ca.pem
+{{- else -}}
+- secret:
+    name: {{ index . 1 }}
+    items:
+      - key: ca.crt
+        path: ca.pem
+{{- end -}}
+{{- end -}}
+
 {{- define "facteur.storageCertificates" -}}
 {{- $secret := .Values.tls.clusterSecret -}}
 {{- $fullname := include "facteur.fullname" . -}}
@@ -37,11 +55,7 @@ proxy
     items:
       - key: cluster.secret
         path: cluster.secret
-- secret:
-    name: {{ $fullname }}-node-{{ first $ids }}-tls
-    items:
-      - key: ca.crt
-        path: ca.pem
+{{ include "facteur.trustedAuthorities" (list . (printf "%s-node-%s-tls" $fullname (first $ids))) }}
 {{- range $id := $ids }}
 {{ include "facteur.issuedPair" (list (printf "%s-node-%s-tls" $fullname $id) (printf "storage-node-%s" $id)) }}
 {{- end }}
@@ -77,11 +91,7 @@ proxy
 {{- $host := include "facteur.hostName" . | lower -}}
 {{- if .Values.tls.clusterIssuer.name -}}
 {{- $fullname := include "facteur.fullname" . -}}
-- secret:
-    name: {{ $fullname }}-proxy-tls
-    items:
-      - key: ca.crt
-        path: ca.pem
+{{ include "facteur.trustedAuthorities" (list . (printf "%s-proxy-tls" $fullname)) }}
 {{- range $role := list "proxy" "lmtp" }}
 {{ include "facteur.issuedPair" (list (printf "%s-%s-tls" $fullname $role) (printf "%s-%s" $role $host)) }}
 {{- end }}

@@ -49,6 +49,9 @@
 {{- if and .clusterIssuer.name (not .clusterSecret) -}}
 {{- fail "tls.clusterIssuer: cert-manager does not create the shared cluster secret: set tls.clusterSecret to a Secret with 32 random bytes under the key cluster.secret" -}}
 {{- end -}}
+{{- if and (.trustBundle).configMap (not .clusterIssuer.name) -}}
+{{- fail "tls.trustBundle: without cert-manager, the CAs come from tls.clusterSecret: set tls.clusterIssuer.name, or rotate with `facteur pki replace`" -}}
+{{- end -}}
 {{- if and .mailIssuer.name .mailSecret -}}
 {{- fail "tls.mailIssuer: conflicts with tls.mailSecret: set only one of them" -}}
 {{- end -}}

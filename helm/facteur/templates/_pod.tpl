@@ -56,10 +56,11 @@ priorityClassName: {{ . }}
 - name: {{ $name }}
   valueFrom:
     fieldRef:
+      apiVersion: v1
       fieldPath: {{ $path }}
 {{ end -}}
 - name: OTEL_RESOURCE_ATTRIBUTES
-  value: k8s.pod.name=$(POD_NAME),k8s.pod.uid=$(POD_UID),k8s.namespace.name=$(POD_NAMESPACE),k8s.node.name=$(NODE_NAME),service.instance.id=$(POD_UID){{ include "facteur.serviceIdentity" . }}
+  value: k8s.pod.name=$(POD_NAME),k8s.pod.uid=$(POD_UID),k8s.namespace.name=$(POD_NAMESPACE),k8s.node.name=$(NODE_NAME),service.instance.id=$(POD_NAME){{ include "facteur.serviceIdentity" . }}
 {{- end -}}
 
 {{/* Resource attributes from which Prometheus derives the job NAMESPACE/RELEASE. Empty if the values name the service, or

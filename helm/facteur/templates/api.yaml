@@ -56,6 +56,7 @@ spec:
   ingress:
     - ports:
         - port: api
+          protocol: TCP
       from:
         {{- toYaml $peers | nindent 8 }}
 {{- end }}

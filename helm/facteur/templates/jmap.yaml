@@ -70,6 +70,7 @@ spec:
   ingress:
     - ports:
         - port: jmap-http
+          protocol: TCP
       from:
         {{- toYaml .Values.networkPolicy.jmapFrom | nindent 8 }}
 {{- end }}

@@ -19,26 +19,36 @@ spec:
   ingress:
     - ports:
         - port: imap
+          protocol: TCP
         - port: imaps
+          protocol: TCP
         {{- if .Values.service.pop3 }}
         - port: pop3
+          protocol: TCP
         - port: pop3s
+          protocol: TCP
         {{- end }}
         {{- if .Values.service.managesieve }}
         - port: managesieve
+          protocol: TCP
         {{- end }}
         {{- if .Values.service.autoconfig }}
         - port: autoconfig
+          protocol: TCP
         {{- end }}
         {{- if eq (include "facteur.jmapScheme" .) "https" }}
         - port: jmap
+          protocol: TCP
         {{- end }}
     {{- with .Values.networkPolicy.lmtpFrom }}
     - ports:
         - port: lmtp
+          protocol: TCP
         {{- if $.Values.service.mta }}
         - port: lookup
+          protocol: TCP
         - port: sasl
+          protocol: TCP
         {{- end }}
       from:
         {{- toYaml . | nindent 8 }}
@@ -60,6 +70,7 @@ spec:
   ingress:
     - ports:
         - port: metrics
+          protocol: TCP
       from:
         {{- toYaml . | nindent 8 }}
   {{- end }}
@@ -71,6 +82,7 @@ spec:
           protocol: TCP
     - ports:
         - port: 7700
+          protocol: TCP
       to:
         - podSelector:
             matchLabels:
@@ -79,6 +91,7 @@ spec:
     - ports:
         {{- range include "facteur.peerPorts" $ | fromJsonArray }}
         - port: {{ . }}
+          protocol: TCP
         {{- end }}
       to:
         {{- toYaml . | nindent 8 }}
@@ -86,6 +99,7 @@ spec:
     {{- with dig "telemetry" "otlp_endpoint" "" $settings }}
     - ports:
         - port: {{ include "facteur.port" . }}
+          protocol: TCP
     {{- end }}
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}
@@ -112,6 +126,7 @@ spec:
     - ports:
         {{- range . }}
         - port: {{ . }}
+          protocol: TCP
         {{- end }}
 {{- end }}
 {{- end }}
@@ -135,13 +150,16 @@ spec:
     {{- with dig $section "s3_credentials_endpoint" "" $settings }}
     - ports:
         - port: {{ include "facteur.port" . }}
+          protocol: TCP
     {{- else }}
     {{- if eq $credentials "web-identity" }}
     - ports:
         - port: 443
+          protocol: TCP
     {{- else }}
     - ports:
         - port: 80
+          protocol: TCP
       to:
         {{- if eq $credentials "pod-identity" }}
         - ipBlock:
@@ -174,9 +192,13 @@ spec:
   egress:
     - ports:
         - port: {{ int (default 993 .imap_port) }}
+          protocol: TCP
         - port: {{ int (default 995 .pop3_port) }}
+          protocol: TCP
         - port: {{ int (default 4190 .managesieve_port) }}
+          protocol: TCP
         - port: {{ int (default 24 .mail_port) }}
+          protocol: TCP
 {{- end }}
 {{- end }}
 {{- if .Values.tls.clusterSecret }}
@@ -196,6 +218,7 @@ spec:
   ingress:
     - ports:
         - port: rpc
+          protocol: TCP
       from:
         - podSelector:
             matchLabels:

@@ -31,7 +31,9 @@ spec:
   # Pod ordinals are node IDs, which start at {{ $firstId }}.
   ordinals:
     start: {{ $firstId }}
-  minReadySeconds: {{ ternary 0 .Values.storage.minReadySeconds (eq (int .Values.storage.replicas) 1) }}
+  {{- with ternary 0 .Values.storage.minReadySeconds (eq (int .Values.storage.replicas) 1) }}
+  minReadySeconds: {{ . }}
+  {{- end }}
   updateStrategy:
     type: {{ $strategy }}
     {{- if eq $strategy "RollingUpdate" }}
@@ -82,6 +84,7 @@ spec:
             - name: FACTEUR_CLUSTER__NODE_ID
               valueFrom:
                 fieldRef:
+                  apiVersion: v1
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             - name: FACTEUR_STOPPED_NODES_FILE
               value: /etc/facteur/stopped/nodes
@@ -96,6 +99,7 @@ spec:
             - name: FACTEUR_CLUSTER__ZONE
               valueFrom:
                 fieldRef:
+                  apiVersion: v1
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
             {{- include "facteur.variables" $settings | trim | nindent 12 }}
@@ -179,7 +183,10 @@ spec:
             claimName: {{ $claim }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the type and the volume mode, and Argo CD reports them as a difference unless they are here.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           {{- include "facteur.selector" . | nindent 10 }}
@@ -193,6 +200,7 @@ spec:
           {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
+        volumeMode: Filesystem
         {{- with .Values.storage.storageClass }}
         storageClassName: {{ . }}
         {{- end }}

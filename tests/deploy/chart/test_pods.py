@@ -102,6 +102,46 @@ def test_cluster_loses_no_mail_when_pods_are_replaced(
     assert {0, *writer.stored} <= set(found), "a message is lost"
 
 
+def secret_of(name, files):
+    return {"metadata": {"name": name}, "stringData": files}
+
+
+def issued(directory):
+    """The Secrets that cert-manager writes with this CA."""
+    stems = {"proxy": "proxy-proxy", "lmtp": "lmtp-proxy", "mail": "server"}
+    for name, stem in (stems | {f"node-{number}": f"storage-node-{number}" for number in (1, 2, 3)}).items():
+        files = {"ca.crt": "ca.pem", "tls.crt": f"{stem}.pem", "tls.key": f"{stem}.key"}
+        yield secret_of(
+            f"mail-facteur-{name}-tls", {key: (directory / file).read_text() for key, file in files.items()}
+        )
+
+
+@pytest.mark.long
+def test_authority_changes_its_key_behind_a_trust_bundle(cluster, podman, chosen_image, tmp_path):
+    """Case 263."""
+    old, new = tmp_path / "old", tmp_path / "new"
+    for directory in (old, new):
+        cluster.secrets.apply(make_secret(podman, chosen_image, directory, cluster.network.gateway))
+    authorities = [(directory / "ca.pem").read_text() for directory in (old, new)]
+    for secret in (*issued(old), secret_of("trust", {"ca.crt": authorities[0]})):
+        cluster.secrets.apply(secret)
+    tls = {"clusterIssuer": {"name": "ca"}, "trustBundle": {"configMap": "trust"}}
+    cluster.apply(render(merged(CLUSTER, chosen_image, {"tls": tls})))
+    add_account(cluster)
+    server = Server(cluster.network.gateway, "".join(authorities))
+    renewed = list(issued(new))
+    both, only_new = (secret_of("trust", {"ca.crt": "".join(kept)}) for kept in (authorities, authorities[1:]))
+    for number, step in enumerate(([both, *renewed[:4]], renewed[4:], [only_new])):
+        for secret in step:
+            cluster.change_secret(secret)
+        for name in [name for name in cluster.pods if "proxy" in name or name.endswith(f"storage-{number + 1}")]:
+            cluster.kill(name)
+        cluster.wait_ready()
+        with LMTP(server.host, 24) as transfer_agent:
+            transfer_agent.sendmail("other@example.org", ADDRESS, message(number))
+    assert sorted(server.numbers()) == [0, 1, 2]
+
+
 def test_standalone_server_grows_into_cluster(
     cluster: Cluster, podman: Podman, chosen_image: Values, tmp_path: Path
 ) -> None:

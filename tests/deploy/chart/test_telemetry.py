@@ -33,7 +33,7 @@ def test_defaults_identify_the_pod_and_render_no_telemetry_setting() -> None:
             "k8s.pod.uid": "uid",
             "k8s.namespace.name": NAMESPACE,
             "k8s.node.name": "worker",
-            "service.instance.id": "uid",
+            "service.instance.id": "name",
             "service.namespace": NAMESPACE,
             "service.name": RELEASE,
         }

@@ -51,7 +51,9 @@ def files_of(volume: Object, secrets: Secrets) -> Files:
     if "secret" in volume:
         return secrets.chosen(volume["secret"])
     sources: Iterable[Object] = volume["projected"]["sources"]
-    return {path: text for source in sources for path, text in secrets.chosen(source["secret"]).items()}
+    # ConfigMaps are kept among the Secrets.
+    chosen = [secrets.chosen(source.get("secret") or source["configMap"]) for source in sources]
+    return {path: text for files in chosen for path, text in files.items()}
 
 
 def show(folder: Path, files: Files, group: int) -> None:

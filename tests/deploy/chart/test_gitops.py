@@ -1,0 +1,39 @@
+"""The chart renders what the API server stores, wherever Argo CD or Flux would report a difference."""
+
+import pytest
+
+from .rendering import CLUSTER, SECOND_SITE, SINGLE, merged, render
+
+# The server compares these lists as a whole, so a default in them counts.
+DEFAULTS = {
+    "volumeClaimTemplates": {"apiVersion", "kind"},
+    "volumeClaimTemplates.spec": {"volumeMode"},
+    "fieldRef": {"apiVersion"},
+    "ingress.ports": {"protocol"},
+    "egress.ports": {"protocol"},
+}
+
+
+def fields(value, path):
+    if isinstance(value, list):
+        assert value, f"the server drops the empty list {path}"
+        for item in value:
+            yield from fields(item, path)
+        return
+    yield path, value
+    if isinstance(value, dict):
+        for name, item in value.items():
+            yield from fields(item, f"{path}.{name}")
+
+
+@pytest.mark.parametrize("base", [SINGLE, CLUSTER, SECOND_SITE])
+def test_server_neither_adds_nor_drops_a_compared_field(base):
+    on = {"enabled": True}
+    values = merged(base, {"networkPolicy": on, "api": on, "jmap": on, "service": {"mta": True}})
+    objects = render(values).objects
+    assert objects == render(values).objects
+    for path, value in (field for each in objects for field in fields(each, each["kind"])):
+        assert value is not None, path
+        assert value or not path.endswith(".minReadySeconds")
+        for ending, names in DEFAULTS.items():
+            assert not path.endswith(f".{ending}") or names <= set(value), path
