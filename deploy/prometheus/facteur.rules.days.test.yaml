@@ -5,7 +5,7 @@ rule_files:
   - facteur.rules.yaml
 evaluation_interval: 15m
 # Recording rules are evaluated before the alerts that use them.
-group_eval_order: [facteur-logins, facteur-commands, facteur-budgets]
+group_eval_order: [facteur-logins, facteur-commands, facteur-paths, facteur-budgets]
 
 tests:
   - name: LoginErrorBurn warns after days at a 0.2% error rate

@@ -6,7 +6,7 @@ rule_files:
   - facteur.rules.yaml
 evaluation_interval: 1m
 # Recording rules are evaluated before the alerts that use them.
-group_eval_order: [facteur-logins, facteur-commands, facteur-budgets]
+group_eval_order: [facteur-logins, facteur-commands, facteur-paths, facteur-budgets]
 
 tests:
   - name: NoProxy fires when the last proxy is down, and resolves with the first

@@ -160,6 +160,12 @@ pub enum PkiCommand {
         #[arg(long, value_name = "DIR")]
         directory: Option<PathBuf>,
     },
+    /// Renew every certificate in the CA's directory that expires within 60 days or is from an earlier CA
+    Renew {
+        /// CA directory [default: `tls.ca_dir`]
+        #[arg(long, value_name = "DIR")]
+        directory: Option<PathBuf>,
+    },
     /// Rotate the CA or the storage nodes' shared secret without downtime
     Replace {
         /// What to rotate

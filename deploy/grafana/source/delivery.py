@@ -1,33 +1,31 @@
 """Delivery dashboard: incoming LMTP deliveries, outgoing Sieve mail and webhooks."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_LEGEND, quantile, rate
+from queries import PROCESS, PROCESS_LEGEND, path_served, quantile, rate
 
 RECIPIENTS = "facteur_lmtp_recipients_total"
+FAILED_LOOKUPS = 'facteur_answers_total{$where, request=~"domains|recipients|senders|policy", outcome="failed"}'
 
 NOW = Row(
     "Incoming mail",
     (
         Panel(
-            "Delivery success rate",
-            "Fraction of recipients delivered in the last five minutes.",
-            (
-                Query(
-                    f'sum(increase({RECIPIENTS}{{$where, outcome="delivered"}}[5m]))'
-                    f" / sum(increase({RECIPIENTS}{{$where}}[5m]))"
-                ),
-            ),
+            "Receiving",
+            "Share of the MTAs' lookups and deliveries without a server error in the last five minutes.",
+            (Query(path_served("receiving")),),
             Look.STAT,
             Unit.SHARE,
-            (0.9, 0.5),
+            (0.999, 0.986),
             width=4,
-            empty="no mail",
         ),
         Panel(
             "Recipients by outcome",
             "`rejected` is a permanent failure, such as an unknown account. `deferred` is retried by the MTA; a high "
             "rate indicates a server problem.",
-            (Query(rate(f"{RECIPIENTS}{{$where}}", "outcome"), "{{outcome}}"),),
+            (
+                Query(rate(f"{RECIPIENTS}{{$where}}", "outcome"), "{{outcome}}"),
+                Query(rate(FAILED_LOOKUPS), "deferred by a failed lookup"),
+            ),
             Look.STACK,
             Unit.PER_SECOND,
             width=10,

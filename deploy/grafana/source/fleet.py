@@ -11,10 +11,13 @@ from queries import (
     commands_in_time,
     live,
     logins_served,
+    of_running_nodes,
+    path_served,
     quantile,
     rate,
     share_running,
     waits,
+    with_names,
 )
 
 ALERTS = (
@@ -38,6 +41,8 @@ ALERTS = (
     "FsyncSlow",
     "ScrubCorruption",
     "LoginErrorBurn",
+    "PathErrorBurn",
+    "CertificateRejected",
     "CommandLatencyBurn",
     "AuthGuessing",
     "ClientsRefused",
@@ -74,26 +79,51 @@ ALERT_HEADINGS = {
     "alertname": "Alert",
     "alertstate": "State",
     "severity": "Severity",
-    **PROCESS_HEADINGS,
-    "peer": "Node",
-    "role": "Role",
+    "who": "Reported by",
+    "about": "About",
 }
+
+
+def alerts() -> str:
+    """Returns the alerts with their urgency: firing before pending, critical before warning, and outages first."""
+    firing = 'alertstate="firing"'
+    listed = f'alertname=~"{"|".join(ALERTS)}"'
+    ranks = (
+        listed,
+        f'{listed}, alertstate="pending", severity="critical"',
+        f"{listed}, {firing}",
+        f'{listed}, {firing}, severity="critical"',
+        f'alertname=~"NoProxy|NoStorage|NoLeader", {firing}',
+    )
+    ranked = " or ".join(f"{rank} * ALERTS{{$cluster, {ranks[rank]}}}" for rank in reversed(range(len(ranks))))
+    about = f'label_join({with_names(ranked, "1d")}, "about", "", "peer", "role", "path")'
+    return f"sort_desc(max by ({', '.join(ALERT_HEADINGS)}) ({about}))"
+
+
+def tile(title: str, subject: str, share: str, runbook: str = "PathErrorBurn") -> Panel:
+    """Returns the tile of an objective of 99.9%."""
+    description = f"Share of {subject} without a server error in the last five minutes. Grey: none were counted."
+    return Panel(
+        title,
+        description,
+        (Query(share),),
+        Look.STAT,
+        Unit.SHARE,
+        (0.999, 0.986),
+        width=4,
+        height=3,
+        runbooks=(runbook,),
+    )
+
 
 SERVED = Row(
     "Service health",
     (
-        Panel(
-            "Login success rate",
-            "Fraction of logins that succeeded in the last five minutes, excluding wrong passwords.",
-            (Query(logins_served("5m")),),
-            Look.STAT,
-            Unit.SHARE,
-            (0.999, 0.986),
-            width=4,
-            height=4,
-            empty="no logins",
-            runbooks=("LoginErrorBurn",),
-        ),
+        tile("Receiving", "the MTAs' lookups and deliveries", path_served("receiving")),
+        tile("Sending", "the logins, checks and submissions for sending", path_served("sending")),
+        tile("Logging in", "the logins with valid credentials", logins_served("5m"), "LoginErrorBurn"),
+        tile("Reading", "the IMAP, POP3 and ManageSieve commands", path_served("reading")),
+        tile("JMAP", "the JMAP logins and calls", path_served("jmap")),
         Panel(
             "Interactive commands within 1 s",
             "Fraction of interactive commands (not FETCH, SEARCH or COPY) that completed within one second, over the "
@@ -103,18 +133,8 @@ SERVED = Row(
             Unit.SHARE,
             (0.99, 0.856),
             width=4,
-            height=4,
-            empty="no commands",
+            height=3,
             runbooks=("CommandLatencyBurn",),
-        ),
-        Panel(
-            "Commands in progress",
-            "Commands received and not yet completed, excluding IDLE.",
-            (Query(f"sum({live('facteur_imap_commands_waiting')})"),),
-            Look.STAT,
-            limits=(50, 500),
-            width=4,
-            height=4,
         ),
         Panel(
             "Groups without a leader",
@@ -122,19 +142,17 @@ SERVED = Row(
             "that node is partitioned.",
             (Query(f"max({live('facteur_groups_without_leader')})"),),
             Look.STAT,
-            limits=(1, 2),
-            width=4,
-            height=4,
+            limits=(0.5, 1),
+            height=3,
             runbooks=("NoLeader",),
         ),
         Panel(
             "Groups at risk",
-            "Groups that lose quorum if one more storage node fails.",
-            (Query(f"sum({live('facteur_groups_quorum_at_risk')})"),),
+            "Groups that lose quorum if one more storage node fails, or have lost it.",
+            (Query(f"sum({live('facteur_groups_quorum_at_risk')}) + max({live('facteur_groups_without_leader')})"),),
             Look.STAT,
             limits=(1, 1000),
-            width=4,
-            height=4,
+            height=3,
             runbooks=("QuorumAtRisk",),
         ),
         Panel(
@@ -149,8 +167,7 @@ SERVED = Row(
             Look.STAT,
             Unit.SHARE,
             (1, 0.6),
-            width=4,
-            height=4,
+            height=3,
             runbooks=("NoProxy", "NoStorage", "ProcessesMissing", "TargetAbsent"),
         ),
     ),
@@ -160,28 +177,25 @@ NODES = Row(
     "Node health",
     (
         Panel(
+            "Alerts",
+            "The alerts of this cluster, the most urgent first. Each name links to its runbook.",
+            (Query(alerts()),),
+            Look.TABLE,
+            width=12,
+            height=10,
+            rows=ALERT_HEADINGS,
+            hidden=("Value",),
+            empty="none",
+        ),
+        Panel(
             "Unhealthy nodes",
             "Nodes and processes that currently show a symptom; empty in a healthy cluster. Storage nodes are named "
             "as in `facteur cluster members`, processes by pod or address.",
             (Query(signs.query()),),
             Look.TABLE,
             width=12,
+            height=10,
             rows={"who": "Node or process", "sign": "Symptom"},
-            hidden=("Value",),
-            empty="none",
-        ),
-        Panel(
-            "Alerts",
-            "Firing and pending alerts of this cluster. Each name links to its runbook.",
-            (
-                Query(
-                    f"group by (alertname, alertstate, severity, {PROCESS}, peer, role)"
-                    f' (ALERTS{{$cluster, alertname=~"{"|".join(ALERTS)}"}})'
-                ),
-            ),
-            Look.TABLE,
-            width=12,
-            rows=ALERT_HEADINGS,
             hidden=("Value",),
             empty="none",
         ),
@@ -199,7 +213,7 @@ NODES = Row(
             "90th percentile for each storage node, as measured by the proxies.",
             (
                 Query(
-                    quantile(0.9, "facteur_storage_request_duration_seconds", "$cluster", "node"),
+                    of_running_nodes(quantile(0.9, "facteur_storage_request_duration_seconds", "$cluster", "node")),
                     "{{node}}",
                 ),
             ),
@@ -228,9 +242,13 @@ WORK = Row(
             Unit.PER_SECOND,
         ),
         Panel(
-            "Commands",
-            "Completed commands by IMAP status. `no`: failed. `bad`: protocol error.",
-            (Query(rate("facteur_imap_commands_total{$cluster}", "outcome"), "{{outcome}}"),),
+            "Server errors",
+            "Answers to clients and MTAs that report a failure of the server.",
+            (
+                Query(
+                    rate('facteur_answers_total{$cluster, outcome="failed"}', "path, request"), "{{path}}: {{request}}"
+                ),
+            ),
             Look.STACK,
             Unit.PER_SECOND,
         ),
@@ -261,13 +279,6 @@ STALLS = Row(
             runbooks=("UsersWaiting",),
         ),
         Panel(
-            "Waits by process",
-            "The same requests, by the process in which they waited. For the resource `storage` that is the proxy or "
-            "LMTP process; Storage request latency identifies the slow node.",
-            (Query(waits("$cluster", PROCESS), PROCESS_LEGEND),),
-            runbooks=("UsersWaiting",),
-        ),
-        Panel(
             "Broken links",
             "Processes that reach a running storage node only through another one. A node that does not respond at "
             "all is not listed.",
@@ -276,17 +287,7 @@ STALLS = Row(
             rows={**PROCESS_HEADINGS, "peer": "Cannot reach"},
             hidden=("Value",),
             empty="none",
-            runbooks=("LinkBroken",),
-        ),
-        Panel(
-            "Commands in progress by proxy",
-            "A sustained rise is a stall. On one proxy it points to that proxy; on all of them, to storage.",
-            (Query(f"sum by ({PROCESS}) ({live('facteur_imap_commands_waiting')})", PROCESS_LEGEND),),
-        ),
-        Panel(
-            "Queued storage requests",
-            "Requests to storage nodes that are queued in each process.",
-            (Query(f'sum by ({PROCESS}) (facteur_storage_requests{{$cluster, state="waiting"}})', PROCESS_LEGEND),),
+            runbooks=("LinkBroken", "CertificateRejected"),
         ),
         Panel(
             "Leader changes",
@@ -326,11 +327,12 @@ BUDGET = Row(
         ),
         Panel(
             "Burn rate",
-            "A rate of 1 exhausts a budget in exactly 30 days. LoginErrorBurn and CommandLatencyBurn are critical at "
+            "A rate of 1 exhausts a budget in exactly 30 days. The alerts are critical at "
             "14.4 over one hour, or 6 over six hours.",
             (
                 Query(f"(1 - {logins_served('1h')}) / (1 - 0.999)", "failed logins"),
                 Query(f"(1 - {commands_in_time('1h')}) / (1 - 0.99)", "slow commands"),
+                Query("max by (path) (path:facteur_answers_failed:ratio1h{$cluster}) / (1 - 0.999)", "{{path}}"),
             ),
             limits=(6, 14.4),
             width=16,

@@ -10,11 +10,14 @@ from enum import Enum
 from string import Template
 from typing import Any
 
+from queries import PROCESS_HEADINGS, PROCESS_LEGEND, with_names
+
 Json = dict[str, Any]
 
 # Native to Grafana 10; later versions migrate it on load.
 SCHEMA_VERSION = 39
 COLUMNS = 24
+LOWEST = -1_000_000_000
 
 CLUSTER = 'namespace=~"$namespace", job=~"$job"'
 WHERE = f'{CLUSTER}, instance=~"$instance"'
@@ -50,9 +53,11 @@ class Query:
     unit: Unit | None = None
     limits: tuple[float, float] | None = None
 
-    def resolved(self) -> str:
-        """Returns the expression with `$cluster` and `$where` expanded."""
-        return Template(self.expression).safe_substitute(cluster=CLUSTER, where=WHERE)
+    def resolved(self, is_named: bool) -> str:
+        """Returns the expression with `$cluster` and `$where` expanded, and with the names of processes if needed."""
+        needs_names = is_named or PROCESS_LEGEND in self.legend
+        expression = with_names(self.expression, "10m") if needs_names else self.expression
+        return Template(expression).safe_substitute(cluster=CLUSTER, where=WHERE)
 
 
 @dataclass(frozen=True)
@@ -169,7 +174,7 @@ def target(panel: Panel, query: Query, name: str) -> Json:
         "refId": name,
         "datasource": DATASOURCE,
         "editorMode": "code",
-        "expr": query.resolved(),
+        "expr": query.resolved(PROCESS_HEADINGS.items() <= panel.rows.items()),
         "legendFormat": query.legend or "__auto",
         "format": "table" if panel.look is Look.TABLE else "time_series",
         "instant": now,
@@ -234,9 +239,16 @@ def graph(panel: Panel) -> Json:
 
 def stat(panel: Panel) -> Json:
     """Returns the fields of a stat panel."""
-    defaults: Json = {"unit": panel.unit.value, "thresholds": thresholds(panel.limits), "color": {"mode": "thresholds"}}
-    if panel.empty:
-        defaults["noValue"] = panel.empty
+    # Grafana gives a missing value the colour of the first step.
+    first, *steps = thresholds(panel.limits)["steps"]
+    missing = {"text": panel.empty or "no data", "color": "gray"}
+    defaults: Json = {
+        "unit": panel.unit.value,
+        "color": {"mode": "thresholds"},
+        "thresholds": {"mode": "absolute", "steps": [first | {"color": "gray"}, first | {"value": LOWEST}, *steps]},
+        "mappings": [{"type": "special", "options": {"match": "null+nan", "result": missing}}],
+        "noValue": missing["text"],
+    }
     return {
         "type": "stat",
         "fieldConfig": {"defaults": defaults, "overrides": []},
@@ -260,7 +272,7 @@ def table(panel: Panel) -> Json:
     organise: Json = {
         "indexByName": {name: at for at, name in enumerate(columns)},
         "renameByName": dict(panel.rows) | legends,
-        "excludeByName": {name: True for name in ("Time", *panel.hidden)},
+        "excludeByName": {name: True for name in ("Time", "instance", "pod", "name", *panel.hidden)},
     }
     defaults: Json = {
         "unit": panel.unit.value,
@@ -270,12 +282,14 @@ def table(panel: Panel) -> Json:
     if panel.empty:
         defaults["noValue"] = panel.empty
     overrides = [column(query) for query in panel.queries if query.legend]
+    transformations = [{"id": "merge", "options": {}}, {"id": "organize", "options": organise}]
     if alerts := panel.rows.get("alertname"):
+        transformations.insert(1, {"id": "sortBy", "options": {"sort": [{"field": "Value", "desc": True}]}})
         links = {"id": "links", "value": [runbook("${__value.raw}")]}
         overrides.append({"matcher": {"id": "byName", "options": alerts}, "properties": [links]})
     return {
         "type": "table",
-        "transformations": [{"id": "merge", "options": {}}, {"id": "organize", "options": organise}],
+        "transformations": transformations,
         "fieldConfig": {"defaults": defaults, "overrides": overrides},
         "options": {"showHeader": True, "cellHeight": "sm"},
     }

@@ -1,7 +1,17 @@
 """Proxies dashboard: client connections, commands, storage requests and limits."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_HEADINGS, PROCESS_LEGEND, UNTIMED, memory_budget_used, quantile, rate, waits
+from queries import (
+    PROCESS,
+    PROCESS_HEADINGS,
+    PROCESS_LEGEND,
+    UNTIMED,
+    memory_budget_used,
+    of_running_nodes,
+    quantile,
+    rate,
+    waits,
+)
 
 SLOW_COMMANDS = quantile(0.95, "facteur_imap_command_duration_seconds", f'$where, command!~"{UNTIMED}"', "command")
 SLOW_CALLS = quantile(0.95, "facteur_jmap_call_duration_seconds", "$where", "method")
@@ -166,7 +176,12 @@ STORAGE = Row(
         Panel(
             "Request latency by storage node",
             "95th percentile. A line above the others identifies a slow node.",
-            (Query(quantile(0.95, "facteur_storage_request_duration_seconds", "$where", "node"), "{{node}}"),),
+            (
+                Query(
+                    of_running_nodes(quantile(0.95, "facteur_storage_request_duration_seconds", "$where", "node")),
+                    "{{node}}",
+                ),
+            ),
             unit=Unit.SECONDS,
         ),
         Panel(

@@ -8,8 +8,9 @@ UNTIMED = "idle|login|authenticate"
 
 # Labels that identify a process. `pod` exists only in Kubernetes.
 PROCESS = "instance, pod"
-PROCESS_HEADINGS = {"instance": "Process", "pod": "Pod"}
-PROCESS_LEGEND = "{{instance}} {{pod}}"
+# The model adds the label `who` to a query whose legend or table uses it.
+PROCESS_HEADINGS = {"who": "Process"}
+PROCESS_LEGEND = "{{who}}"
 
 # The recording rule for processes whose OTLP export is overdue.
 SILENT = "instance:facteur_process:silent{$cluster}"
@@ -18,6 +19,33 @@ SILENT = "instance:facteur_process:silent{$cluster}"
 def live(gauge: str) -> str:
     """Returns a gauge of the cluster, without the last samples of processes that have stopped exporting by OTLP."""
     return f"{gauge}{{$cluster}} unless on (namespace, job, instance) {SILENT}"
+
+
+def copied(expression: str, source: str, target: str) -> str:
+    """Returns an expression with one label copied to another, where it exists."""
+    return f'label_replace({expression}, "{target}", "$1", "{source}", "(.+)")'
+
+
+def with_names(expression: str, window: str) -> str:
+    """Adds the label `who`: the name that a storage node has had within the window, or else the pod or the address."""
+    known = f"last_over_time(facteur_node_info{{$cluster}}[{window}])"
+    names = f"topk by (instance) (1, group by (instance, name) ({known}))"
+    joined = f"({expression}) * on (instance) group_left (name) {names} or ignoring (name) ({expression})"
+    for label in ("instance", "pod", "name"):
+        joined = copied(joined, label, "who")
+    return joined
+
+
+def of_running_nodes(expression: str) -> str:
+    """Drops the values of dead storage nodes, which refuse requests faster than others serve them."""
+    unheard = f"min by (peer) ({live('facteur_peer_silence_seconds')}) > 3"
+    gone = f"last_over_time(facteur_node_info{{$cluster}}[1d]) unless on (name) ({live('facteur_node_info')})"
+    return f"({expression} unless on (node) ({copied(unheard, 'peer', 'node')} or {copied(gone, 'name', 'node')}))"
+
+
+def path_served(path: str) -> str:
+    """Returns the share of a path's answers in the last five minutes that were no server errors."""
+    return f'1 - max(path:facteur_answers_failed:ratio5m{{$cluster, path="{path}"}})'
 
 
 def share_running() -> str:

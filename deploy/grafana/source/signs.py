@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from queries import PROCESS, SILENT, live, share_running
+from queries import PROCESS, SILENT, copied, live, of_running_nodes, share_running, with_names
 
 
 @dataclass(frozen=True)
@@ -25,11 +25,14 @@ def outliers(times: str) -> str:
     return f"({times} > 0.25 or {times} > 0.1 and {times} > 5 * scalar(min({times} >= 0)))"
 
 
-REQUESTS = slowest(0.9, "facteur_storage_request_duration_seconds", "node")
+REQUESTS = of_running_nodes(slowest(0.9, "facteur_storage_request_duration_seconds", "node"))
 COMMITS = slowest(0.9, "facteur_commit_duration_seconds", PROCESS)
 SYNCS = slowest(0.9, "facteur_wal_sync_duration_seconds", PROCESS)
 
 SIGNS = (
+    Sign(
+        "sends no metrics", "who", f'label_replace(absent({live("facteur_build_info")}), "who", "the cluster", "", "")'
+    ),
     Sign(
         "cannot be scraped",
         "instance",
@@ -70,9 +73,8 @@ SIGNS = (
 
 
 def named(sign: Sign) -> str:
-    """Returns a symptom's expression with the labels `who` and `sign`, preferring pod names to addresses."""
-    who = f'label_replace({sign.expression}, "who", "$1", "{sign.label}", "(.+)")'
-    who = f'label_replace({who}, "who", "$1", "pod", "(.+)")'
+    """Returns a symptom's expression with the labels `who` and `sign`."""
+    who = with_names(sign.expression, "1d") if sign.label == "instance" else copied(sign.expression, sign.label, "who")
     return f'group by (who, sign) (label_replace({who}, "sign", "{sign.text}", "", ""))'
 
 

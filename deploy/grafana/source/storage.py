@@ -64,7 +64,7 @@ SAFETY = Row(
             (
                 Query(
                     "max by (instance, pod, peer) (facteur_peer_silence_seconds{$where})",
-                    "{{instance}} {{pod}} from {{peer}}",
+                    "{{who}} from {{peer}}",
                 ),
             ),
             unit=Unit.SECONDS,

@@ -16,6 +16,8 @@ from .test_rules import ALERTS
 
 # Queries that are empty in a healthy cluster, and why.
 NOTHING_TO_SHOW = {
+    "fleet / Sending / A": "nobody sends",
+    "fleet / JMAP / A": "JMAP is off",
     "fleet / Unhealthy nodes / A": "all nodes are healthy",
     "fleet / Alerts / A": "no alert fires",
     "fleet / Broken links / A": "no link is broken",

@@ -61,7 +61,7 @@ def running(repository: Path, facteur: Path, tmp_path_factory: pytest.TempPathFa
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
 def test_dashboard_identifies_only_the_faulty_node(running: Trial, fault: Fault) -> None:
-    victim = {VICTIM_NODE, running.watched.demo.listener(VICTIM, "metrics")}
+    victim = {VICTIM_NODE}
     fault.begin(running.faults)
     try:
         wait_until(lambda: running.says(fault.sign), NAMED_SECONDS, f"the dashboard shows {fault.sign or 'a symptom'}")

@@ -30,6 +30,8 @@ ALERTS = {
     "FsyncSlow",
     "ScrubCorruption",
     "LoginErrorBurn",
+    "PathErrorBurn",
+    "CertificateRejected",
     "CommandLatencyBurn",
     "AuthGuessing",
     "ClientsRefused",
@@ -74,7 +76,13 @@ def promtool(repository: Path, *arguments: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "file", ["facteur.rules.test.yaml", "facteur.rules.days.test.yaml", "facteur.rules.otlp.test.yaml"]
+    "file",
+    [
+        "facteur.rules.test.yaml",
+        "facteur.rules.days.test.yaml",
+        "facteur.rules.otlp.test.yaml",
+        "facteur.rules.paths.test.yaml",
+    ],
 )
 def test_alert_unit_tests_pass(repository: Path, file: str) -> None:
     promtool(repository, "test", "rules", file)

@@ -9,6 +9,7 @@ import pytest
 
 from .conftest import Watched
 from .guessing import guessing_passwords
+from .overview import Overview
 from .prometheus import Json
 
 # These only detect hangs. The unit tests of the rules check when an alert fires, in simulated time.
@@ -18,6 +19,12 @@ END_SECONDS = 120
 
 def test_no_alert_fires_when_healthy(watched: Watched) -> None:
     assert watched.prometheus.alerts() == {}
+
+
+def test_silent_cluster_is_never_green(repository, watched):
+    overview = Overview(repository, watched, job="silent")
+    assert {overview.colour(title) for title, panel in overview.panels.items() if panel["type"] == "stat"} == {"gray"}
+    assert overview.column("Unhealthy nodes", "sign") == ["sends no metrics"]
 
 
 def test_rules_can_be_evaluated(watched: Watched) -> None:
@@ -33,15 +40,24 @@ def test_wrong_passwords_fire_auth_guessing(watched: Watched) -> None:
         readable(watched.prometheus.wait_for_alert("AuthGuessing", FIRE_SECONDS))
 
 
-def test_killed_and_suspended_nodes_fire_alerts(watched: Watched) -> None:
+def test_killed_and_suspended_nodes_fire_alerts(repository, watched: Watched) -> None:
     """Losing one node puts quorum at risk, losing two loses it, and the alerts resolve when both return."""
     demo, prometheus = watched.demo, watched.prometheus
+    overview = Overview(repository, watched)
+    overview.shows("green", "green", "green")
     demo.signal("storage-3", signal.SIGKILL)
     readable(prometheus.wait_for_alert("QuorumAtRisk", FIRE_SECONDS))
     [absent] = readable(prometheus.wait_for_alert("TargetAbsent", FIRE_SECONDS))
     assert absent["labels"]["instance"] == demo.listener("storage-3", "metrics")
+    overview.shows("green", "yellow", "yellow")
+    for table in ("Alerts", "Unhealthy nodes"):
+        names = overview.column(table, "who")
+        assert "node-3" in names and absent["labels"]["instance"] not in names
+    assert "node-3" not in overview.column("Storage request latency", "node")
     demo.signal("storage-2", signal.SIGSTOP)
     readable(prometheus.wait_for_alert("NoLeader", FIRE_SECONDS))
+    overview.shows("red", "yellow", "yellow")
+    assert overview.column("Alerts", "alertname")[0] == "NoLeader"
     demo.signal("storage-2", signal.SIGCONT)
     demo.start_again("storage-3")
     for name in ("NoLeader", "TargetAbsent", "QuorumAtRisk"):
@@ -49,7 +65,7 @@ def test_killed_and_suspended_nodes_fire_alerts(watched: Watched) -> None:
 
 
 @pytest.mark.parametrize(("role", "alert"), [("proxy", "NoProxy"), ("storage", "NoStorage")])
-def test_losing_a_role_pages(watched: Watched, role: str, alert: str) -> None:
+def test_losing_a_role_pages(repository, watched: Watched, role: str, alert: str) -> None:
     demo, prometheus = watched.demo, watched.prometheus
     first, *others = [name for name in demo.pids if name.startswith(role)]
     prometheus.wait_for_silence("ProcessesMissing", END_SECONDS)
@@ -60,6 +76,8 @@ def test_losing_a_role_pages(watched: Watched, role: str, alert: str) -> None:
         demo.signal(name, signal.SIGSTOP)
     [outage] = readable(prometheus.wait_for_alert(alert, FIRE_SECONDS))
     assert outage["labels"]["severity"] == "critical"
+    if role == "storage":
+        Overview(repository, watched).shows("gray", "gray", "red")
     for name in (first, *others):
         demo.signal(name, signal.SIGCONT)
     prometheus.wait_for_silence(alert, END_SECONDS)

@@ -1,6 +1,7 @@
 //! Telemetry of a running server: one trace per command across components and processes, metrics, health, and no
 //! private data.
 
+mod answers;
 mod commands;
 mod export;
 mod mail_events;

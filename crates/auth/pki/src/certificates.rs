@@ -276,6 +276,18 @@ impl Certificates {
             .min()
     }
 
+    /// Returns the cluster certificates that are in use.
+    #[must_use]
+    pub fn of_cluster(&self) -> Vec<Arc<ClusterTls>> {
+        self.inner
+            .in_use
+            .lock()
+            .cluster
+            .iter()
+            .map(|(_, tls)| Arc::clone(tls))
+            .collect()
+    }
+
     /// Returns the certificate that expires first, for the admin API.
     pub fn first_to_expire(&self) -> Option<CertificateView> {
         let now = self.inner.clock.now();

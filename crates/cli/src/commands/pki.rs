@@ -1,5 +1,6 @@
 //! `facteur pki`: the CA and the certificates for mTLS within a cluster.
 
+mod renew;
 mod replace;
 mod secret;
 
@@ -33,6 +34,7 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
             }
             issue(&directory, role, (&name, renew))
         }
+        PkiCommand::Renew { directory } => renew::run(&ca_directory(arguments, directory)?),
         PkiCommand::Replace {
             subject,
             step,

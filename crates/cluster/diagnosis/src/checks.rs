@@ -23,7 +23,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 28] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 29] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         links::broken,
@@ -45,6 +45,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         nodes::stalled_decommissions,
         nodes::differing_settings,
         certificates::problems,
+        certificates::rejected,
         clocks::problems,
         backups::problems,
         offload::problems,

@@ -1793,6 +1793,9 @@ pub struct ProcessReport {
     /// The storage nodes that it reaches only through another one.
     #[prost(string, repeated, tag = "23")]
     pub broken_links: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The peer and the cause, while handshakes keep failing because of a certificate.
+    #[prost(string, optional, tag = "24")]
+    pub rejected_certificate: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

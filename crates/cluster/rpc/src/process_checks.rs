@@ -66,6 +66,8 @@ pub struct ProcessReport {
     pub waits: Vec<WaitReport>,
     /// The storage nodes that it reaches only through another one.
     pub broken_links: Vec<String>,
+    /// The peer and the cause, while handshakes keep failing because of a certificate.
+    pub rejected_certificate: Option<String>,
 }
 
 /// The requests that have recently waited too long for one resource.
@@ -206,7 +208,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links,
+        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

@@ -10,10 +10,10 @@
 mod labels;
 
 use labels::{
-    ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
-    JMAP_METHOD, JMAP_RESULT, KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE,
-    OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE,
-    TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
+    ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, DELIVERY,
+    DIRECTION, DISK, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, KNOWLEDGE, LEVEL, LIMIT, LOGIN,
+    LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL, REPLICA, REQUEST,
+    RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -252,6 +252,11 @@ pub const METRICS: &[Metric] = &[
         "facteur_lmtp_delivery_duration",
         &[],
         "Time from receiving a complete message to the reply for its last recipient.",
+    ),
+    counter(
+        "facteur_answers",
+        &[PATH, ANSWERED, ANSWER_OUTCOME],
+        "Answers to clients and MTAs, except logins. `refused`: the request was at fault, or found nothing. `failed`: the server was.",
     ),
     counter(
         "facteur_lookups",
@@ -590,6 +595,16 @@ pub const METRICS: &[Metric] = &[
         "facteur_certificate_authorities",
         &[],
         "Number of CAs that the process trusts within its cluster; 2 during a CA rotation.",
+    ),
+    counter(
+        "facteur_certificates_rejected",
+        &[],
+        "Handshakes within the cluster in which this process or its peer rejected the other's certificate.",
+    ),
+    gauge(
+        "facteur_node_info",
+        &[NAME],
+        "Always 1; the label holds the name of this storage node.",
     ),
     gauge(
         "facteur_build_info",

@@ -20,7 +20,7 @@ use crate::log::sink::{self, Sink};
 use crate::log::{LogOptions, SideLogOptions};
 use crate::metrics::{Metrics, SpanDurations};
 use crate::otlp::{Failures, OtlpOptions};
-use crate::traces::{Budget, TraceLayer};
+use crate::traces::{Answers, Budget, TraceLayer};
 
 /// The telemetry options, filled in by `server`.
 #[derive(Clone, Debug, Default)]
@@ -85,8 +85,10 @@ impl Observability {
             .metrics
             .then(|| Metrics::with_provider(options.otlp.meter_provider(&failures)?));
         let metrics = metrics.transpose()?;
+        let answers = Arc::<Answers>::default();
         if let Some(metrics) = &metrics {
             durations.record_into(&metrics.meter("spans"));
+            Arc::clone(&answers).observe(&metrics.meter("spans"));
             failures.observe(&metrics.meter("process"));
             options.otlp.observe_interval(&metrics.meter("process"));
             audit.observe_losses(&metrics.meter("process"), "facteur_audit_lost_lines");
@@ -117,6 +119,7 @@ impl Observability {
                 ratio: options.otlp.trace_ratio,
                 slow_command: options.log.slow_command,
                 budget: Budget::default(),
+                answers,
                 mail_addresses,
             });
         Ok(Self {

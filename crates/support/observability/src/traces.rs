@@ -3,6 +3,7 @@
 //! Every command has a trace ID and the times of its stages, even if nothing is exported. Only the spans of a sampled, slow
 //! or failed command reach the SDK; `tracing-opentelemetry` would also do its work for the others, and whenever their tasks are polled.
 
+mod answers;
 mod attributes;
 mod conventions;
 mod stages;
@@ -27,6 +28,7 @@ use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
 use crate::layers::is_traced;
 use crate::otlp::wall_clock;
+pub use answers::Answers;
 use attributes::Attributes;
 pub use conventions::{TRACE_ONLY_FIELDS, kind_of};
 use stages::Stages;
@@ -50,6 +52,7 @@ pub struct TraceLayer {
     pub mail_addresses: bool,
     /// Limits the traces that are exported without being sampled.
     pub budget: Budget,
+    pub answers: Arc<Answers>,
 }
 
 /// What a local root shares with its descendants.
@@ -123,7 +126,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             fields.record(&mut attributes);
             (Some(parent), command)
         };
-        let (context, name, events) = (self.new_context(parent), span.name(), SpanEvents::default());
+        let name = span.name();
+        let context = self.new_context(name, parent);
+        let events = SpanEvents::default();
         let mut extensions = span.extensions_mut();
         extensions.insert(context);
         if name == conventions::RPC {
@@ -195,7 +200,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
 
 impl TraceLayer {
     /// Returns the context of a new span. The process that starts a trace decides whether it is sampled.
-    fn new_context(&self, parent: Option<TraceContext>) -> TraceContext {
+    fn new_context(&self, name: &str, parent: Option<TraceContext>) -> TraceContext {
         let ids = RandomIdGenerator::default();
         let span_id = u64::from_be_bytes(ids.new_span_id().to_bytes());
         if let Some(parent) = parent {
@@ -213,7 +218,10 @@ impl TraceLayer {
         TraceContext {
             trace_id: u128::from_be_bytes(trace_id.to_bytes()),
             span_id,
-            is_sampled: self.processor.is_some() && sampled.decision == SamplingDecision::RecordAndSample,
+            // A call that no user's command has caused is housekeeping.
+            is_sampled: self.processor.is_some()
+                && name != conventions::RPC
+                && sampled.decision == SamplingDecision::RecordAndSample,
         }
     }
 
@@ -243,6 +251,13 @@ impl TraceLayer {
                 self.export(ended);
             }
             return;
+        }
+        if record.name != conventions::RPC {
+            self.answers.count(
+                conventions::protocol(record.name),
+                record.attributes.get("command").unwrap_or_default(),
+                record.outcome(),
+            );
         }
         let is_notable = self.log_if_notable(&record, &command.stages, span.id(), now);
         let is_exported = is_sampled || is_notable && self.processor.is_some() && self.budget.take(now);
@@ -302,6 +317,14 @@ impl TraceLayer {
 impl SpanRecord {
     fn error(&self) -> Option<&str> {
         self.attributes.get("error.type")
+    }
+
+    fn outcome(&self) -> &'static str {
+        match (self.error(), self.attributes.get("outcome")) {
+            (Some(_), _) => "failed",
+            (None, Some("ok")) => "ok",
+            (None, _) => "refused",
+        }
     }
 
     fn into_data(self, ended: Instant) -> SpanData {

@@ -1,6 +1,7 @@
 //! Certificates and keys, as configured and as served.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -164,6 +165,28 @@ pub(crate) fn lifetime(chain: &[u8]) -> Result<Lifetime, TlsError> {
     let chain = parse_certificates(chain)?;
     let leaf = chain.first().ok_or(TlsError::NoCertificate)?;
     Ok(LeafFacts::parse(leaf)?.lifetime)
+}
+
+/// Returns the DNS names and IP addresses of a chain's first certificate.
+pub(crate) fn host_names(chain: &[u8]) -> Result<Vec<String>, TlsError> {
+    let chain = parse_certificates(chain)?;
+    let leaf = chain.first().ok_or(TlsError::NoCertificate)?;
+    let (_, leaf) = X509Certificate::from_der(leaf).map_err(|_| TlsError::MalformedCertificate)?;
+    let alternative = leaf
+        .subject_alternative_name()
+        .map_err(|_| TlsError::MalformedCertificate)?;
+    let names = alternative
+        .iter()
+        .flat_map(|extension| &extension.value.general_names)
+        .filter_map(|name| match *name {
+            GeneralName::DNSName(dns) => Some(dns.to_owned()),
+            GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
+            GeneralName::IPAddress(octets) => {
+                Some(IpAddr::from(<[u8; 16]>::try_from(octets).ok()?).to_string())
+            }
+            _ => None,
+        });
+    Ok(names.collect())
 }
 
 /// Returns the validity period of the CA that expires first.

@@ -1,11 +1,14 @@
-//! Throttled logging of failed cluster handshakes: once per peer and reason, later with a count.
+//! Throttled logging of failed cluster handshakes: once per peer and reason, later with a count. Rejected certificates are
+//! also kept for the doctor and the metrics.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use log_lines::{LogRate, LogThrottle};
-use rustls::{CertificateError, Error};
+use parking_lot::Mutex;
+use rustls::{AlertDescription, CertificateError, Error};
+use tokio::time::Instant;
 
 use crate::cluster::ExpectedPeer;
 use crate::error::TlsError;
@@ -16,17 +19,39 @@ const LOG_RATE: LogRate = LogRate::once_per(Duration::from_secs(60 * 60));
 /// Maximum number of tracked peer and reason pairs. Beyond that, failures are logged more often.
 const TRACKED_MAX: usize = 1024;
 
+/// A process keeps connecting, so its rejections follow each other within this time. A scanner or a mistyped command does not.
+const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(12);
+const PERSISTENT_REJECTIONS: u64 = 5;
+
+/// The handshakes that have failed because of a certificate.
+#[derive(Debug, Default)]
+struct Rejections {
+    total: u64,
+    /// How many have followed each other, up to the last.
+    in_a_row: u64,
+    last: Option<(Instant, String)>,
+}
+
+impl Rejections {
+    fn recent(&self) -> Option<&String> {
+        let (time, description) = self.last.as_ref()?;
+        (time.elapsed() < RETRY_INTERVAL_MAX).then_some(description)
+    }
+}
+
 /// The log of failed handshakes.
 #[derive(Debug)]
 pub struct HandshakeFailures {
     /// Keyed by peer and reason.
     throttle: LogThrottle<(String, String)>,
+    rejections: Mutex<Rejections>,
 }
 
 impl Default for HandshakeFailures {
     fn default() -> Self {
         Self {
             throttle: LogThrottle::new(TRACKED_MAX),
+            rejections: Mutex::default(),
         }
     }
 }
@@ -50,12 +75,63 @@ impl HandshakeFailures {
         Some(line.suppressed + 1)
     }
 
+    /// Returns how many certificates this process or its peers have rejected.
+    pub fn rejected_certificates(&self) -> u64 {
+        self.rejections.lock().total
+    }
+
+    /// Describes the last rejection, if they keep occurring.
+    pub fn persistent_rejection(&self) -> Option<String> {
+        let rejections = self.rejections.lock();
+        rejections
+            .recent()
+            .filter(|_| rejections.in_a_row >= PERSISTENT_REJECTIONS)
+            .cloned()
+    }
+
+    fn count_rejection(
+        &self,
+        peer: Peer<'_>,
+        error: &io::Error,
+        reason: &str,
+        certificate: Option<&PeerCertificate>,
+    ) {
+        use AlertDescription::{
+            BadCertificate, CertificateExpired, CertificateUnknown, DecryptError, UnknownCA,
+        };
+        if !matches!(
+            tls_error(error),
+            Some(
+                Error::InvalidCertificate(_)
+                    | Error::AlertReceived(
+                        BadCertificate | CertificateExpired | CertificateUnknown | DecryptError | UnknownCA
+                    )
+            )
+        ) {
+            return;
+        }
+        let peer = match peer {
+            Peer::Incoming(address) => address.ip().to_string(),
+            Peer::Outgoing(address, _) => address.to_owned(),
+        };
+        let subject = certificate
+            .map(|certificate| format!(" ({:.200})", certificate.subject.escape_debug().to_string()))
+            .unwrap_or_default();
+        let mut rejections = self.rejections.lock();
+        rejections.total += 1;
+        rejections.in_a_row = rejections.recent().map_or(0, |_| rejections.in_a_row) + 1;
+        rejections.last = Some((Instant::now(), format!("{peer}: {reason}{subject}")));
+    }
+
     /// Logs a failed handshake, unless the same failure was logged recently.
     pub(crate) fn log_failure(&self, peer: Peer<'_>, error: &TlsError) {
         let certificate = match error {
             TlsError::Refused { certificate, .. } => Some(&**certificate),
             _ => None,
         };
+        if let TlsError::Refused { source, .. } | TlsError::Handshake(source) = error {
+            self.count_rejection(peer, source, &reason(error), certificate);
+        }
         self.log_reason(peer, &reason(error), certificate);
     }
 
@@ -63,7 +139,9 @@ impl HandshakeFailures {
     /// certificate was refused (RFC 8446 §4.4.2.4). Other connection errors are left to the connection's user.
     pub(crate) fn log_alert(&self, peer: Peer<'_>, error: &io::Error, own: Option<&PeerCertificate>) {
         if let Some(Error::AlertReceived(alert)) = tls_error(error) {
-            self.log_reason(peer, &format!("peer rejected our certificate: {alert:?}"), own);
+            let reason = format!("peer rejected our certificate: {alert:?}");
+            self.count_rejection(peer, error, &reason, own);
+            self.log_reason(peer, &reason, own);
         }
     }
 

@@ -1,6 +1,7 @@
 //! A local CA and server certificate for a server without configured certificates, generated on first start and stored
 //! in a directory.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -162,6 +163,48 @@ impl LocalCa {
         self.ensure_certificate(&name, now, fits, |validity| {
             self.authority.issue_role(identity, validity)
         })
+    }
+
+    /// Renews the due certificates of processes and mail servers, under the names that they have. Returns the outcome for each file stem.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the directory cannot be listed.
+    pub fn renew_all(
+        &self,
+        now: SystemTime,
+    ) -> Result<BTreeMap<String, Result<StoredCertificate, TlsError>>, TlsError> {
+        let unreadable = |source| TlsError::ReadFile {
+            path: self.directory.clone(),
+            source,
+        };
+        let mut outcomes = BTreeMap::new();
+        for entry in fs::read_dir(&self.directory).map_err(unreadable)? {
+            let file = entry.map_err(unreadable)?.file_name();
+            let Some(stem) = file.to_str().and_then(|file| file.strip_suffix(".pem")) else {
+                continue;
+            };
+            let (kind, node) = stem.split_once('-').unwrap_or((stem, ""));
+            if kind == "server" {
+                outcomes.insert(stem.to_owned(), self.renew_server(stem, now));
+            } else if let (Ok(role), Ok(node)) = (kind.parse(), node.parse()) {
+                outcomes.insert(
+                    stem.to_owned(),
+                    self.role_certificate(&PeerIdentity { role, node }, now),
+                );
+            }
+        }
+        Ok(outcomes)
+    }
+
+    fn renew_server(&self, stem: &str, now: SystemTime) -> Result<StoredCertificate, TlsError> {
+        let names = crate::certificate::host_names(&files::read(&paths(&self.directory, stem).chain)?)?;
+        self.ensure_certificate(
+            stem,
+            now,
+            |_| true,
+            |validity| self.authority.issue_server(&names, validity),
+        )
     }
 
     fn ensure_certificate(

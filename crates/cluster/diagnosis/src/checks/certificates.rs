@@ -1,4 +1,4 @@
-//! Certificates whose renewal is overdue.
+//! Certificates that are rejected, or whose renewal is overdue.
 
 use rpc::CertificateView;
 
@@ -21,6 +21,26 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         let text = format!("the certificate of {name} for {used_for} {when}");
         Problem::new(Check::Certificates, &text, renewal(&subject, &process, end))
     });
+    problems.collect()
+}
+
+/// A proxy that is locked out cannot report, so only the nodes that it calls know of it.
+pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
+    // The finding about that storage node says more.
+    if cluster
+        .processes
+        .iter()
+        .flat_map(|process| &process.absences)
+        .any(|absence| absence.handshake.is_some())
+    {
+        return Vec::new();
+    }
+    let problems = cluster.running().filter_map(|process| {
+let text = format!("a certificate is rejected between {} and {}", Process::from(process).name, process.rejected_certificate.as_ref()?);
+let advice = "The process at that address cannot serve. Give both sides a valid certificate, and a `ca.pem` with the CAs of both; \
+            with the chart, that is `tls.trustBundle`. Then check again.";
+Some(Problem::new(Check::Certificates, &text, Fix::new(advice, "facteur doctor")))
+});
     problems.collect()
 }
 

@@ -25,7 +25,7 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let fix = match voters.find(|node| !state.is_reachable(*node)) {
         Some(node) => cluster.node_process(node).start(
             format!("Start the unreachable nodes with their existing data directories, or repair the network between them. \
-             Do not replace a node now. Only if their data is permanently lost, {}", crate::remedy(&state.topology, |node| state.is_reachable(node)).advice),
+             Do not replace a node now. {}", recovery_advice(cluster)),
         ),
         None => Fix::new(
             "An election takes a few seconds. If this persists, check the network between the voters.",
@@ -169,15 +169,9 @@ fn recovery_advice(cluster: &Diagnosis) -> String {
         .nodes
         .keys()
         .filter(|node| state.is_reachable(**node));
-    let survivors = Vec::from_iter(survivors.map(|node| word(&state.name(*node))));
-    let page = match cluster.processes.iter().any(|process| process.pod.is_some()) {
-        true => "Repairing and recovering on Kubernetes",
-        false => "Recovering a cluster",
-    };
-    format!(
-        "If a majority has lost its data, keep all that is left, and run `facteur recover` on {}, as in \"{page}\" in the manual.",
-        survivors.join(" or ")
-    )
+    let survivors = Vec::from_iter(survivors.map(|node| word(&state.name(*node)))).join(", ");
+    let remedy = crate::remedy(&state.topology, |node| state.is_reachable(node)).advice;
+    format!("Keep the data of {survivors}. Only if that of the others is permanently lost, {remedy}")
 }
 
 /// Describes a node that was refused because its data directory is an older copy.

@@ -115,6 +115,11 @@ impl OwnReport {
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),
             broken_links: self.broken_links(),
+            rejected_certificate: self
+                .certificates
+                .of_cluster()
+                .iter()
+                .find_map(|tls| tls.handshake_failures().persistent_rejection()),
             clock_offset_seconds: Machine::clock_offset_seconds(),
             ..self.fixed.clone()
         }

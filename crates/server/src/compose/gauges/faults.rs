@@ -22,6 +22,13 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
             observer.observe(1, &[KeyValue::new("version", version)]);
         })
         .build();
+    if context.settings.server.roles.contains(&settings::Role::Storage) {
+        let name = [KeyValue::new("name", context.name.as_str().to_owned())];
+        meter
+            .u64_observable_gauge("facteur_node_info")
+            .with_callback(move |observer| observer.observe(1, &name))
+            .build();
+    }
     let budget = MemoryBudget::of(&context.settings).bytes.bytes();
     meter
         .u64_observable_gauge("facteur_memory_budget")
@@ -36,6 +43,24 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
                 let level = directory.feature_level.0.into();
                 observer.observe(level, &[KeyValue::new("kind", "cluster")]);
             }
+        })
+        .build();
+    observe_certificates(meter, context);
+}
+
+fn observe_certificates(meter: &Meter, context: &ProcessContext) {
+    let certificates = context.certificates.clone();
+    meter
+        .u64_observable_counter("facteur_certificates_rejected")
+        .with_callback(move |observer| {
+            observer.observe(
+                certificates
+                    .of_cluster()
+                    .iter()
+                    .map(|tls| tls.handshake_failures().rejected_certificates())
+                    .sum(),
+                &[],
+            );
         })
         .build();
     let certificates = context.certificates.clone();

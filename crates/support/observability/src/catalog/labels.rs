@@ -286,6 +286,34 @@ pub(super) const FORWARDED: Label = Label {
     values: Values::Listed(&["taken", "refused", "unanswered"]),
 };
 
+pub(super) const PATH: Label = Label {
+    name: "path",
+    values: Values::Listed(&["receiving", "sending", "reading", "jmap"]),
+};
+
+pub(super) const ANSWERED: Label = Label {
+    name: "request",
+    values: Values::Listed(&[
+        "imap",
+        "pop3",
+        "managesieve",
+        "jmap",
+        "lmtp",
+        "recipients",
+        "domains",
+        "senders",
+        "policy",
+        "submission",
+    ]),
+};
+
+pub(super) const ANSWER_OUTCOME: Label = Label {
+    name: "outcome",
+    values: Values::Listed(&["ok", "refused", "failed"]),
+};
+
+pub(super) const NAME: Label = Label { name: "name", ..PEER };
+
 pub(super) const LOOKUP: Label = Label {
     name: "outcome",
     values: Values::Listed(&["found", "over-quota", "unknown", "unavailable"]),

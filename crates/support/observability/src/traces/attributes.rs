@@ -13,7 +13,7 @@ use crate::privacy::is_private;
 #[derive(Default)]
 pub struct Attributes {
     mail_addresses: bool,
-    /// Whether nothing is exported, so that only the line about a slow or failed command needs attributes.
+    /// Whether nothing is exported, so that only the counters and the line about a slow or failed command need attributes.
     is_for_log: bool,
     pub message: String,
     pub remote_parent: Option<TraceContext>,
@@ -46,7 +46,7 @@ impl Attributes {
     fn set(&mut self, field: &Field, value: impl FnOnce() -> Value) {
         let name = field.name();
         let is_kept = match self.is_for_log {
-            true => matches!(name, "command" | "method" | "account" | "error.type"),
+            true => matches!(name, "command" | "method" | "account" | "error.type" | "outcome"),
             false => !is_private(name) || self.mail_addresses && ADDRESS_FIELDS.contains(&name),
         };
         if is_kept {

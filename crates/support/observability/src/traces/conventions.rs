@@ -35,6 +35,7 @@ pub fn kind_of(metadata: &Metadata<'_>) -> Option<SpanKind> {
         | "jmap.command"
         | "managesieve.command"
         | "lmtp.command"
+        | "lookup.command"
         | "lmtp.transaction"
         | RPC => SpanKind::Server,
         STORAGE_CALL | STORAGE_WAIT | "user.lookup" => SpanKind::Client,
