@@ -85,9 +85,9 @@ class Server:
             for address in addresses:
                 lmtp.sendmail("bob@example.net", address, message)
 
-    def lose_message(self, address: str) -> None:
+    def lose_message(self, address: str, name: str = "minutes") -> None:
         """Delivers a message, and expunges it."""
-        self.deliver(address)
+        self.deliver(address, name=name)
         with self.imap(address) as imap:
             imap.select()
             imap.store("*", "+FLAGS", r"(\Deleted)")

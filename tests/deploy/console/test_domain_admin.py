@@ -92,3 +92,29 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     admin.tab("Usage")
     admin.press("Add up")
     admin.sees("in 102 messages")
+
+
+def test_new_customer_needs_no_shell(visitor: Visitor, server: Server) -> None:
+    visitor.log_in_staff(server.site_token)
+    visitor.press("Add domain")
+    visitor.answer("Add", {"Domain": "boulangerie.example"})
+    for verb in ("Suspend", "Resume"):
+        visitor.press(f"{verb} domain")
+        visitor.answer(verb)
+        assert server.call("GET", "/domains/boulangerie.example")["suspended"] == (verb == "Suspend")
+    visitor.press("Issue token")
+    visitor.answer("Issue", {"Name": "baker"})
+    assert "or when tests is revoked" in visitor.dialog.inner_text()
+    token = visitor.take_code()
+
+    anne = server.add_account("anne.martin@boulangerie.example")
+    visitor.log_in_staff(token)
+    for name, result in (("anne.martin", anne), ("anne.durand", "Nobody in your domains")):
+        visitor.find(name)
+        visitor.sees(result)
+
+    visitor.log_in_staff(server.site_token, "/tokens")
+    visitor.audit()
+    visitor.press("Revoke tests:baker")
+    visitor.answer("Revoke")
+    assert server.request(token, "GET", "/whoami").status_code == 401

@@ -71,6 +71,23 @@ def test_securing_disables_the_inventory(desk: Visitor, server: Server, domain: 
     desk.audit()
     server.imap(anna, desk.take_code()).logout()
     desk.sees("There are no app passwords, forwards", "Last secured")
+    desk.tab("History")
+    desk.sees(f"disabled forward to {thief}", "disabled app password spare key")
+
+
+def test_trash_is_cleared_after_confirming_the_eviction(desk: Visitor, server: Server, anna: str) -> None:
+    server.call("PATCH", f"/accounts/{anna}/quota", {"messages": 1})
+    server.lose_message(anna)
+    with server.imap(anna) as imap:
+        assert imap.append("Trash", "", "", b"Subject: old\r\n\r\n")[0] == "OK"
+    desk.tab("Folders")
+    desk.press("Trash")
+    expect(desk.dialog).to_contain_text("At least 1 message of the oldest can then no longer be restored")
+    desk.answer("Remove")
+    assert server.messages(anna) == 1
+    desk.dialog.get_by_label("Delete that permanently").check()
+    desk.answer("Remove")
+    assert server.messages(anna) == 0
 
 
 def test_only_pop3_and_sending_can_be_switched(desk: Visitor, server: Server, anna: str) -> None:

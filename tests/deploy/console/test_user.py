@@ -75,7 +75,7 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     visitor.tab("Settings")
     visitor.press("Set forward")
     visitor.answer("Save", {"Forward to": f"{ben}, @"})
-    expect(visitor.dialog).to_contain_text("Entry 2 is not an address")
+    expect(visitor.dialog).to_contain_text('"@" is not an address')
     visitor.answer("Save", {"Forward to": ben})
     assert server.call("GET", f"/accounts/{anna}/forward") == {"targets": [ben], "keep_copy": True}
     visitor.press("Set reply")
@@ -113,3 +113,57 @@ def test_outdated_password_is_sent_only_once(visitor: Visitor, server: Server, a
     visitor.log_in_user(anna, "another long password")
     assert statuses.count(401) == 1
     assert not any(url.endswith("/vacation") for url in visitor.requests)
+
+
+def test_forms_save_only_what_was_changed(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    ben, cem = (server.add_account(f"{name}@{domain}") for name in ("ben", "cem"))
+    server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away."})
+    visitor.log_in_user(anna)
+    visitor.tab("Settings")
+    visitor.press("Set forward")
+    server.call("PUT", f"/accounts/{anna}/forward", {"targets": [ben], "keep_copy": True})
+    visitor.answer("Save", {"Forward to": cem})
+    assert server.call("GET", f"/accounts/{anna}/forward")["targets"] == [ben, cem]
+    visitor.press("Edit reply")
+    server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away until May."})
+    visitor.answer("Save", {"Subject": "Absent"})
+    visitor.sees("Absent", "Away until May.")
+
+
+def test_script_that_forwards_and_replies_is_shown(visitor: Visitor, server: Server, anna: str, tmp_path: Path) -> None:
+    (tmp_path / "rules").write_text('require "vacation"; redirect "anna@example.net"; vacation "Away.";')
+    for arguments in (["put", anna, "webmail", tmp_path / "rules"], ["activate", anna, "webmail"]):
+        subprocess.run([server.program, "sieve", *arguments, "--data-dir", server.directory], check=True)
+    visitor.log_in_user(anna)
+    visitor.tab("Settings")
+    visitor.sees("webmail can forward mail to anna@example.net", "webmail can send automatic replies")
+    expect(visitor.main).not_to_contain_text("is set")
+
+
+def test_only_the_owner_sees_subjects_and_restores_one(
+    visitor: Visitor, server: Server, domain: str, anna: str
+) -> None:
+    for name in ("invoice", "holiday"):
+        server.lose_message(anna, name)
+    visitor.log_in_user(anna)
+    visitor.tab("Deleted mail")
+    visitor.press("Restore invoice")
+    visitor.answer("Restore")
+    visitor.sees("holiday", "bob@example.net", "1 message can be restored")
+    assert server.messages(anna) == 1
+    reset = {"password": "known to the help desk"}
+    assert server.request(server.token(domain, "help-desk"), "PUT", f"/accounts/{anna}/password", reset).ok
+    visitor.log_in_user(anna, reset["password"])
+    visitor.tab("Deleted mail")
+    visitor.sees("1 message can be restored")
+    expect(visitor.main).not_to_contain_text(re.compile("holiday|bob@"))
+
+
+def test_console_stays_below_a_prefix(visitor: Visitor, server: Server, anna: str) -> None:
+    visitor.origin = f"{server.origin}/mail"
+    visitor.page.route(
+        f"{visitor.origin}/**",
+        lambda route: route.fulfill(response=route.fetch(url=route.request.url.replace("/mail/", "/", 1))),
+    )
+    visitor.log_in_user(anna)
+    visitor.sees(anna, "Recent logins")

@@ -13,6 +13,7 @@ use serde_json::json;
 use super::{invalid, refused};
 use crate::arguments::addresses::{parse_account, parse_domain};
 use crate::arguments::point_in_time::parse_millis;
+use crate::arguments::size::human;
 use crate::console::Console;
 use crate::error::{CliError, Exit};
 use crate::output::status_line::StatusLine;
@@ -80,6 +81,9 @@ pub struct RemoveArguments {
     /// Only mail whose mailbox has an older message with the same content, which gets its flags
     #[arg(long)]
     duplicates: bool,
+    /// Lose the oldest deleted mail of the account if there is no room; a count says how much
+    #[arg(long, conflicts_with_all = ["domain", "all"])]
+    evict: bool,
     /// Remove the messages, unless there are more than this many
     #[arg(long, value_name = "COUNT")]
     expect: Option<u64>,
@@ -135,7 +139,7 @@ pub(crate) async fn run(
                 console,
             )?;
             match (totals.messages, totals.gone) {
-                (0, 0) => Err(invalid(format!(
+                (0, 0) if totals.withheld == 0 => Err(invalid(format!(
                     "the removal {id} has no mail here: it is undone already, has expired, or has another ID"
                 ))),
                 (_, 0) => Ok(()),
@@ -170,6 +174,7 @@ async fn remove(
     let request = RemovalRequest {
         selection: Some(selection),
         expected: arguments.expect,
+        may_evict: arguments.evict,
         id: id.clone(),
     };
     let steps = service
@@ -178,8 +183,11 @@ async fn remove(
         .map_err(refused)?;
     if arguments.expect.is_none() {
         let totals = follow(steps, true, console).await?;
+        if format == Format::Table {
+            preview(&totals, console)?;
+        }
         let advice = match totals.messages {
-            0 => String::new(),
+            0 if totals.withheld == 0 => String::new(),
             found => format!(" Nothing was removed; to do that, add --expect {found}."),
         };
         return report(
@@ -193,7 +201,7 @@ async fn remove(
     writeln!(console.errors, "This removal has the ID {id}.")?;
     let totals = follow(steps, false, console).await?;
     let sentence = match totals.messages {
-        0 => "Nothing was removed.".to_owned(),
+        0 if totals.withheld == 0 => "Nothing was removed.".to_owned(),
         _ => format!(
             "Removed {}. `facteur mail undo {id}` reverses that.",
             amount(&totals)
@@ -230,9 +238,37 @@ async fn follow(
     Ok(last)
 }
 
+/// Shows what a removal would take. Scripts read the totals from the standard output, so this goes beside it.
+fn preview(totals: &Removal, console: &mut Console<'_>) -> Result<(), CliError> {
+    for found in &totals.matches {
+        let line = format!(
+            "{:>6}  {}  {}  {}",
+            found.messages, found.mailbox, found.sender, found.subject
+        );
+        writeln!(
+            console.errors,
+            "{}",
+            line.trim_end().replace(char::is_control, " ")
+        )?;
+    }
+    let evicted = match (totals.evicted_bytes, totals.evicted_messages) {
+        (0, 0) => return Ok(()),
+        (0, messages) => counted(messages, "message"),
+        (bytes, _) => human(bytes),
+    };
+    Ok(writeln!(
+        console.errors,
+        "At least {evicted} of the oldest deleted mail could no longer be restored."
+    )?)
+}
+
 fn amount(totals: &Removal) -> String {
+    let withheld = match totals.withheld {
+        0 => String::new(),
+        count => format!(", and {count} among the deleted mail"),
+    };
     format!(
-        "{} in {} of {}",
+        "{} in {} of {}{withheld}",
         counted(totals.messages, "message"),
         totals.accounts,
         counted(totals.searched, "account")

@@ -80,6 +80,7 @@ impl DeletedArguments {
             sender: self.from.clone(),
             subject: self.subject.clone(),
             includes_old_drafts: self.old_drafts,
+            uid: None,
         }
     }
 }

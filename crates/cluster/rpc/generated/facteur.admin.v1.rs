@@ -543,6 +543,9 @@ pub struct DeletedQuery {
     /// Whether drafts match that a later version has replaced.
     #[prost(bool, tag = "6")]
     pub includes_old_drafts: bool,
+    /// Only the message with this `uid`. From feature level 14 on.
+    #[prost(uint32, optional, tag = "7")]
+    pub uid: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Moment {
@@ -596,6 +599,9 @@ pub struct DeletedMessage {
     pub sender: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub subject: ::prost::alloc::string::String,
+    /// Its number among the deleted mail.
+    #[prost(uint32, optional, tag = "6")]
+    pub uid: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletedRestoreResponse {
@@ -1111,6 +1117,16 @@ pub struct ForwardSetRequest {
     pub forward: ::core::option::Option<Forward>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardChangeRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(message, optional, tag = "2")]
+    pub change: ::core::option::Option<TargetChange>,
+    /// Unchanged if absent.
+    #[prost(bool, optional, tag = "3")]
+    pub keeps_copy: ::core::option::Option<bool>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VacationSetRequest {
     #[prost(message, optional, tag = "1")]
     pub account: ::core::option::Option<Selector>,
@@ -1412,6 +1428,9 @@ pub mod admin {
     > = Method::new("/facteur.admin.v1.Admin/DomainTeams");
     pub const FORWARD_SET: Method<super::ForwardSetRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/ForwardSet",
+    );
+    pub const FORWARD_CHANGE: Method<super::ForwardChangeRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/ForwardChange",
     );
     pub const VACATION_SET: Method<super::VacationSetRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/VacationSet",

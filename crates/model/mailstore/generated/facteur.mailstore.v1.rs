@@ -633,6 +633,11 @@ pub struct RemoveMail {
     pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "10")]
     pub purge: bool,
+    /// Both from feature level 14 on.
+    #[prost(bool, tag = "11")]
+    pub may_evict: bool,
+    #[prost(bool, tag = "12")]
+    pub remembers_marks: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovalRow {
@@ -644,6 +649,11 @@ pub struct RemovalRow {
     pub is_hidden: bool,
     #[prost(message, optional, tag = "4")]
     pub uids: ::core::option::Option<UidSet>,
+    /// Both from feature level 14 on, and absent if empty.
+    #[prost(message, optional, tag = "5")]
+    pub marked: ::core::option::Option<UidSet>,
+    #[prost(message, optional, tag = "6")]
+    pub withheld: ::core::option::Option<UidSet>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HistoryRingsRow {
@@ -739,7 +749,7 @@ pub struct Vacation {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ForwardingCommand {
-    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<forwarding_command::Kind>,
 }
 /// Nested message and enum types in `ForwardingCommand`.
@@ -763,6 +773,8 @@ pub mod forwarding_command {
         MarkAsTarget(super::Unit),
         #[prost(message, tag = "8")]
         SwapVacation(super::VacationSwap),
+        #[prost(message, tag = "9")]
+        ChangeForward(super::ForwardChange),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -814,6 +826,13 @@ pub struct Rebinding {
     pub from: ::core::option::Option<Target>,
     #[prost(message, optional, tag = "2")]
     pub to: ::core::option::Option<Target>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ForwardChange {
+    #[prost(message, optional, tag = "1")]
+    pub targets: ::core::option::Option<TargetChange>,
+    #[prost(bool, optional, tag = "2")]
+    pub keeps_copy: ::core::option::Option<bool>,
 }
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3085,6 +3104,9 @@ pub struct EntryPolicy {
     pub history_seconds: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "12")]
     pub attribution: ::core::option::Option<crate::support::Attribution>,
+    /// From feature level 14 on.
+    #[prost(bool, tag = "13")]
+    pub has_full_history: bool,
 }
 /// The Message-IDs in the header of a reply, each as the THREADID that it would name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -466,9 +466,12 @@ pub struct RemovalRequest {
     /// Names the removal for an undo: 1 to 64 letters, digits and `.-_`.
     #[prost(string, tag = "3")]
     pub id: ::prost::alloc::string::String,
+    /// Whether older deleted mail may be lost to make room. Only for one account.
+    #[prost(bool, tag = "4")]
+    pub may_evict: bool,
 }
 /// What was done in one account.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovalStep {
     /// Its ID and address; both are empty if accounts could not be listed.
     #[prost(string, tag = "1")]
@@ -487,6 +490,30 @@ pub struct RemovalStep {
     /// Why the account is not done.
     #[prost(string, optional, tag = "6")]
     pub failure: ::core::option::Option<::prost::alloc::string::String>,
+    /// The matching messages that were deleted already. A removal keeps an undelete from restoring them, until it is undone.
+    #[prost(uint64, tag = "7")]
+    pub withheld: u64,
+    /// In a count with `may_evict`: by how much the deleted mail would exceed its limits.
+    #[prost(uint64, tag = "8")]
+    pub evicted_bytes: u64,
+    #[prost(uint64, tag = "9")]
+    pub evicted_messages: u64,
+    /// In a count: what matches. With a condition on a header, that covers the first 100 messages.
+    #[prost(message, repeated, tag = "10")]
+    pub matches: ::prost::alloc::vec::Vec<RemovalMatch>,
+}
+/// Some matching messages that look alike.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovalMatch {
+    #[prost(string, tag = "1")]
+    pub mailbox: ::prost::alloc::string::String,
+    /// Empty without a condition on a header, and except for site administrators.
+    #[prost(string, tag = "2")]
+    pub sender: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub messages: u64,
 }
 /// What a user's queued message says about its submission by JMAP. All times are in milliseconds since the epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -89,6 +89,13 @@ pub struct TargetChange<T = Address> {
 pub enum ForwardingCommand {
     /// Replaces the forward of an account.
     SetForward(Forward<Target>),
+    /// Changes the forward of an account. Its other targets keep their bindings.
+    ChangeForward {
+        /// The targets to add and remove.
+        change: TargetChange<Target>,
+        /// Whether the account also gets the mail, if that changes. A new forward keeps a copy by default.
+        keeps_copy: Option<bool>,
+    },
     /// Replaces or removes the vacation reply of an account.
     SetVacation(Option<Vacation>),
     /// Replaces the vacation reply together with its annotation, or is rejected with
@@ -192,6 +199,15 @@ impl TargetChange<Target> {
     }
 }
 
+impl Forward<Target> {
+    /// Applies [`ForwardingCommand::ChangeForward`].
+    pub fn change(&mut self, change: &TargetChange<Target>, keeps_copy: Option<bool>) {
+        let keeps_copy = keeps_copy.unwrap_or(self.keeps_copy || self.targets.is_empty());
+        change.apply_to(&mut self.targets);
+        self.keeps_copy = keeps_copy && !self.targets.is_empty();
+    }
+}
+
 impl ForwardingCommand {
     /// Returns whether it has a target with a binding.
     #[must_use]
@@ -199,7 +215,9 @@ impl ForwardingCommand {
         let any = |targets: &BoundTargets| targets.iter().any(|target| target.binding != Binding::Unbound);
         match self {
             Self::SetForward(Forward { targets, .. }) | Self::MakeTeam { targets, .. } => any(targets),
-            Self::ChangeTargets(change) => any(&change.added) || any(&change.removed),
+            Self::ChangeTargets(change) | Self::ChangeForward { change, .. } => {
+                any(&change.added) || any(&change.removed)
+            }
             Self::Rebind(_) => true,
             Self::SetVacation(_) | Self::SwapVacation(_) | Self::MarkAsTarget => false,
         }

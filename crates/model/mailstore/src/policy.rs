@@ -45,6 +45,8 @@ pub struct EntryPolicy {
     pub lineages: Vec<Lineage>,
     /// The retention of the account's history; zero erases it. From feature level 13 on.
     pub history: Option<Duration>,
+    /// Whether the history names what securing disables, and prefers the owner's failed logins. From feature level 14 on.
+    pub has_full_history: bool,
     /// Who or what caused the entry. From feature level 13 on.
     pub attribution: Option<Box<Attribution>>,
 }
@@ -129,6 +131,7 @@ impl EntryPolicy {
             guard: Guard::default(),
             lineages: Vec::new(),
             history: self.history,
+            has_full_history: self.has_full_history,
             attribution: None,
         }
     }

@@ -17,7 +17,7 @@ mod generated {
 }
 
 pub use generated::*;
-pub use history::{Ring, Tallies, clipped};
+pub use history::{Ring, Tallies, TallyEviction, clipped};
 pub use removal::{RemoveMail, check_removal_id};
 
 use crate::account::Credentials;
@@ -117,6 +117,38 @@ impl From<InventoryKind> for InventoryItem {
         Self {
             kind: kind.into(),
             ..Self::default()
+        }
+    }
+}
+
+impl Inventory {
+    /// Describes its first items briefly, once for each target. Texts of mail and recipients of queued mail are left out.
+    pub fn descriptions(&self) -> impl Iterator<Item = String> {
+        const DESCRIPTIONS_MAX: usize = 48;
+        self.items
+            .iter()
+            .flat_map(InventoryItem::descriptions)
+            .take(DESCRIPTIONS_MAX)
+    }
+}
+
+impl InventoryItem {
+    fn descriptions(&self) -> Vec<String> {
+        let kind = self.kind().label().replace('_', " ");
+        let targets = self.targets.iter();
+        match self.kind() {
+            InventoryKind::Forward => targets.map(|to| format!("{kind} to {to}")).collect(),
+            InventoryKind::Grant => targets
+                .map(|to| format!("{kind} to {to} on {}", self.mailbox))
+                .collect(),
+            InventoryKind::AppPassword | InventoryKind::ActiveScript | InventoryKind::ImapsieveScript => {
+                vec![format!("{kind} {}", self.name)]
+            }
+            InventoryKind::Vacation | InventoryKind::Identity | InventoryKind::UrlauthKey => vec![kind],
+            InventoryKind::ImapsieveEvents
+            | InventoryKind::QueuedMail
+            | InventoryKind::OtherScript
+            | InventoryKind::Unspecified => Vec::new(),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::command::{Command, MailboxCommand, MessageCommand};
-use crate::ids::MailboxId;
+use crate::ids::{MailboxId, Uid};
 use crate::import::ImportCommand;
 use crate::name::MailboxName;
 use crate::time::Timestamp;
@@ -140,6 +140,8 @@ pub struct DeletedQuery {
     pub subject: Option<String>,
     /// Whether drafts match that a later version, or the sent message, has replaced.
     pub includes_old_drafts: bool,
+    /// It is the message with this [UID](DeletedMessage::uid).
+    pub uid: Option<Uid>,
 }
 
 /// The deleted mail that matches a query.
@@ -151,6 +153,16 @@ pub struct DeletedMail {
     pub messages: u64,
     /// The most recently deleted messages that fit in a response, in deletion order.
     pub last: Vec<DeletedMessage>,
+}
+
+impl DeletedMail {
+    /// Clears the senders and subjects.
+    pub fn hide_headers(&mut self) {
+        for message in &mut self.last {
+            message.sender.clear();
+            message.subject.clear();
+        }
+    }
 }
 
 /// A mailbox that was deleted.
@@ -169,6 +181,8 @@ pub struct DeletedMailbox {
 /// A message that was deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeletedMessage {
+    /// Its UID among the deleted mail; `None` from an earlier version.
+    pub uid: Option<Uid>,
     /// The current or last name of its original mailbox; `None` if no longer known.
     pub mailbox: Option<MailboxName>,
     /// When it was deleted.

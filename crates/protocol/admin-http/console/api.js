@@ -1,10 +1,12 @@
 // Calls the REST API with the credentials of the login, which exist only in memory.
 
-/** @typedef {{authorization: string, name: string, role: string, queue: Promise<unknown>}} Login */
+/** @typedef {{authorization: string, name: string, role: string, domains: string[], queue: Promise<unknown>}} Login */
 /** @typedef {Record<string, string | null | undefined>} Query */
 
 /** @type {{selfService: boolean, issuer: string?, clientId: string?}} */
 const SITE = JSON.parse(byId("site").textContent);
+/** A reverse proxy may publish `/console` and `/v1` under a common prefix. */
+const BASE_URL = location.origin + location.pathname.replace(/(\/console)?\/?$/, "");
 const PAGE_ITEMS = "50";
 /** The login, or why there is none. @type {{login: Login?, failure: unknown}} */
 const current = { login: null, failure: null };
@@ -85,7 +87,7 @@ function basic(user, password) {
 
 /** @param {Record<string, string>} headers @param {string} method @param {string} path @param {object} [body] */
 async function send(headers, method, path, body) {
-  const response = await fetch(`/v1${path}`, {
+  const response = await fetch(`${BASE_URL}/v1${path}`, {
     method,
     headers: body ? { ...headers, "content-type": "application/json" } : headers,
     body: JSON.stringify(body),

@@ -7,16 +7,47 @@ function domainState({ suspended, alias_of, hosted }) {
   return hosted ? badge("ok", "Active") : badge("warning", "Not hosted here");
 }
 
+function addDomain() {
+  ask({
+    title: "Add a domain",
+    fields: field("Domain", "name", {}, "Such as example.org. Its MX record must name your mail servers."),
+    verb: "Add",
+    action: async ({ name }) => {
+      /** @type {Domain} */
+      const domain = await call("POST", "/domains", { name: name.trim() });
+      setLocation(pathOf("domains", domain.name));
+    },
+    done: "Added the domain.",
+  });
+}
+
+/** @param {Domain} domain */
+function domainActions({ name, suspended }) {
+  const verb = suspended ? "Resume" : "Suspend";
+  const change = () =>
+    ask({
+      title: `${verb} ${name}?`,
+      text: suspended
+        ? "Accounts that were suspended one by one stay suspended."
+        : "Nobody in it can log in until you resume it. Its mail is kept.",
+      verb,
+      isDestructive: !suspended,
+      action: () => call("PATCH", pathOf("domains", name), { suspended: !suspended }),
+      done: `${name} is ${suspended ? "active" : "suspended"}.`,
+    });
+  return [button("Issue token", () => issueToken(name)), button(`${verb} domain`, change, suspended ? "" : "problem")];
+}
+
 async function domainsScreen() {
   /** @type {Page<Domain>} */
   const page = await getPage("/domains");
-  const list = table(page.items, "There are no domains yet. The site adds one with `facteur domain add`.", (domain) => ({
+  const list = table(page.items, "There are no domains yet.", (domain) => ({
     Domain: link(pathOf("domains", domain.name), domain.name),
     State: domainState(domain),
     Accounts: gauge(domain.accounts, domain.accounts_max, formatCount),
   }));
   return [
-    titleBar("Domains", null),
+    titleBar("Domains", null, may("site") && [button("Add domain", addDomain, "primary"), button("Tokens", () => go("/tokens"))]),
     hint("To open an account, enter any of its addresses above."),
     element("section", {}, list, pager(page)),
   ];
@@ -113,5 +144,9 @@ async function domainScreen(name) {
     "Removed accounts": removedAccountsTab,
     "Remove mail": may("provision") && removalTab,
   });
-  return [breadcrumbs(), titleBar(domain.name, domainState(domain)), ...tabs];
+  return [
+    breadcrumbs(),
+    titleBar(domain.name, domainState(domain), may("site") && !domain.alias_of && domainActions(domain)),
+    ...tabs,
+  ];
 }

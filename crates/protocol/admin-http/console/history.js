@@ -14,7 +14,7 @@ const HISTORY_GROUPS = {
     sent: "Sent",
     sending_limit: "Sending limit",
     over_quota: "Refused: over quota",
-    rejected: "Rejected by a filter",
+    rejected: "Rejected",
   },
   "Moves, deletions": {
     moved: "Moved",

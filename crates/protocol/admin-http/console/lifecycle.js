@@ -57,7 +57,7 @@ function removeAccount(account) {
   const domain = domainOf(account.address);
   ask({
     title: `Remove ${account.address}?`,
-    text: `It has ${counted(account.usage.messages, "message")}. You can restore it during the site's retention period; then it is deleted for good. A team address without another member then refuses mail.`,
+    text: `It has ${counted(account.usage.messages, "message")}. You can restore it during the site's retention period; then it is deleted permanently. A team address without another member then refuses mail.`,
     verb: "Remove",
     isDestructive: true,
     action: async () => {

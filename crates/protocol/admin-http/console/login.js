@@ -9,8 +9,8 @@ function wantsOwnAccount() {
 async function logIn(authorization) {
   /** @type {Account | Token} */
   const caller = await send({ authorization }, "GET", wantsOwnAccount() ? "/me" : "/whoami");
-  const { name, role } = "role" in caller ? caller : { name: caller.address, role: "owner" };
-  current.login = { authorization, name, role, queue: Promise.resolve() };
+  const { name, role, domains } = "role" in caller ? caller : { name: caller.address, role: "owner", domains: [] };
+  current.login = { authorization, name, role, domains, queue: Promise.resolve() };
   current.failure = null;
   showBanner();
 }

@@ -23,6 +23,7 @@ function go(path) {
 async function chosenScreen() {
   if (!current.login) return loginScreen();
   if (isOwner()) return accountScreen("");
+  if (route().kind === "tokens") return tokensScreen();
   const name = decodeURIComponent(route().name);
   switch (name && route().kind) {
     case "accounts":
@@ -32,7 +33,7 @@ async function chosenScreen() {
     case "teams":
       return teamScreen(name);
     case "find":
-      return searchScreen(name);
+      return name.includes("@") ? searchScreen(name) : namesakesScreen(name);
     default:
       return domainsScreen();
   }

@@ -5,7 +5,7 @@
 // The keys in `sessionStorage`, which outlasts the visit to the provider. It never holds a token.
 const PENDING_LOGIN = "facteur.pending-login";
 const MUST_AUTHENTICATE = "facteur.must-authenticate";
-const REDIRECT_URI = `${location.origin}/console`;
+const REDIRECT_URI = `${BASE_URL}/console`;
 
 /** @param {string} url @param {RequestInit} [request] */
 async function askProvider(url, request) {

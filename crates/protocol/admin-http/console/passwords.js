@@ -42,7 +42,7 @@ async function secureAccount(account) {
       /** @type {Inventory} */
       const disabled = await call("POST", accountPath(account, "secure"), { password });
       const list = disabled.items.length > 0 && [
-        paragraph("These were disabled. Note them, so that the owner can put back what was theirs."),
+        paragraph("These were disabled. The history names them too, so that the owner can put back what was theirs."),
         ...inventoryList(disabled),
       ];
       tell(`${account.address} is secured`, password && handOver(password), list);

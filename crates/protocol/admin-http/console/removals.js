@@ -1,8 +1,9 @@
 // Removes mail from an account or a domain: count, confirm, and undo.
 
-/** @typedef {{name: string, path: string}} Scope An account or a domain. */
+/** @typedef {{name: string, path: string, isAccount?: boolean}} Scope An account or a domain. */
 
 const FAILURES_SHOWN_MAX = 20;
+const MATCHES_SHOWN_MAX = 50;
 /** What a help desk may clear. */
 const CLUTTER = [
   { label: "Trash", phrase: "in Trash", selection: { mailbox: "\\Trash" } },
@@ -17,7 +18,16 @@ const CLUTTER = [
  */
 async function walk(path, bodyAfter, progress) {
   /** @type {Totals} */
-  const sum = { accounts: 0, messages: 0, gone: 0, failures: [] };
+  const sum = {
+    accounts: 0,
+    messages: 0,
+    gone: 0,
+    withheld: 0,
+    evicted_bytes: 0,
+    evicted_messages: 0,
+    matches: [],
+    failures: [],
+  };
   let searched = 0;
   let after = null;
   do {
@@ -26,12 +36,44 @@ async function walk(path, bodyAfter, progress) {
     sum.accounts += page.accounts;
     sum.messages += page.messages;
     sum.gone += page.gone;
+    sum.withheld += page.withheld ?? 0;
+    sum.evicted_bytes += page.evicted_bytes ?? 0;
+    sum.evicted_messages += page.evicted_messages ?? 0;
+    for (const match of page.matches ?? []) addMatch(sum.matches, match);
     sum.failures.push(...page.failures);
     searched += page.searched;
     after = page.next;
     if (progress && after) fill(progress, `Searched ${counted(searched, "account")} so far. Keep this page open.`);
   } while (after);
   return sum;
+}
+
+/** @param {Match[]} all @param {Match} match */
+function addMatch(all, match) {
+  const like = all.find(
+    ({ mailbox, sender, subject }) => mailbox === match.mailbox && sender === match.sender && subject === match.subject,
+  );
+  if (like) like.messages += match.messages;
+  else if (all.length < MATCHES_SHOWN_MAX) all.push(match);
+}
+
+/** Shows what a removal would take, and asks for consent to what no undo brings back. @param {Totals} found */
+function removalPreview({ matches, messages, withheld, evicted_bytes, evicted_messages }) {
+  const unlisted = matches.reduce((rest, match) => rest - match.messages, messages);
+  const evicted = evicted_bytes ? formatSize(evicted_bytes) : evicted_messages > 0 && counted(evicted_messages, "message");
+  return [
+    table(matches, "", (match) => ({
+      Folder: match.mailbox,
+      Message: [match.subject, aside(match.sender)],
+      Messages: formatCount(match.messages),
+    })),
+    unlisted > 0 && hint(`Not listed: ${counted(unlisted, "message")}.`),
+    withheld > 0 && hint(`Deleted already: ${counted(withheld, "message")}, which a restore will then leave out.`),
+    evicted &&
+      notice("warning", `Deleted mail has no room for this. At least ${evicted} of the oldest can then no longer be restored.`),
+    evicted &&
+      element("label", { class: "row" }, input({ type: "checkbox", name: "evict", required: true }), "Delete that permanently"),
+  ];
 }
 
 function progressLine() {
@@ -49,8 +91,8 @@ function failureList({ failures }) {
 
 /** @param {Scope} scope @param {object} selection @param {string} phrase @param {Element} [progress] */
 async function countMail(scope, selection, phrase, progress) {
-  const found = await walk(`${scope.path}/mail/remove`, () => selection, progress);
-  if (found.messages) confirmRemoval(scope, selection, phrase, found);
+  const found = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, evict: scope.isAccount }), progress);
+  if (found.messages || found.withheld) confirmRemoval(scope, selection, phrase, found);
   else tell("Nothing to remove", paragraph(`No message ${phrase} was found in ${scope.name}.`), failureList(found));
 }
 
@@ -61,11 +103,21 @@ function confirmRemoval(scope, selection, phrase, found) {
   ask({
     title: `Remove ${counted(found.messages, "message")} from ${scope.name}?`,
     text: `This is the mail ${phrase}${found.accounts > 1 ? `, in ${counted(found.accounts, "account")}` : ""}. You can undo this as long as deleted mail is kept.`,
-    fields: [...failureList(found), field("Removal ID", "id", name, "An undo needs it. Letters, digits and . - _"), progress],
+    fields: [
+      ...removalPreview(found),
+      ...failureList(found),
+      field("Removal ID", "id", name, "An undo needs it. Letters, digits and . - _"),
+      progress,
+    ],
     verb: "Remove",
     isDestructive: true,
-    action: async ({ id }) => {
-      const bodyAfter = (/** @type {Totals} */ sum) => ({ ...selection, id, expect: found.messages - sum.messages });
+    action: async ({ id, evict }) => {
+      const bodyAfter = (/** @type {Totals} */ sum) => ({
+        ...selection,
+        id,
+        evict: Boolean(evict),
+        expect: found.messages - sum.messages,
+      });
       const removed = await walk(`${scope.path}/mail/remove`, bodyAfter, progress).catch((error) => {
         throw new Error(`${error.message} Count again to see what is left. The ID ${id} undoes any part that was removed.`);
       });
@@ -105,7 +157,8 @@ function undoRemoval(scope, knownId = "") {
     verb: "Undo",
     action: async ({ id }) => {
       const undone = await walk(`${scope.path}/mail/undo`, () => ({ id: id.trim() }), progress);
-      if (!undone.messages && !undone.gone && !undone.failures.length) throw new Error("There is nothing to undo. Check the ID.");
+      if (!undone.messages && !undone.gone && !undone.withheld && !undone.failures.length)
+        throw new Error("There is nothing to undo. Check the ID.");
       const gone =
         undone.gone > 0 && notice("warning", `${counted(undone.gone, "message")} had expired or been restored already.`);
       tell(`Restored ${counted(undone.messages, "message")} to ${scope.name}`, gone, failureList(undone));
@@ -135,7 +188,7 @@ function findMessage(scope) {
 
 /** @param {Account} account */
 function clutterCard(account) {
-  const scope = { name: account.address, path: accountPath(account) };
+  const scope = { name: account.address, path: accountPath(account), isAccount: true };
   const choices = CLUTTER.map(({ label, phrase, selection }) => button(label, () => countMail(scope, selection, phrase)));
   return card(
     "Free up space",

@@ -14,9 +14,32 @@ function searchForm() {
     // Tickets often have the form "Anna <anna@example.org>".
     const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim();
     text.value = "";
-    if (wanted.includes("@")) go(pathOf("find", wanted));
-    else go(pathOf(wanted.includes(".") ? "domains" : "accounts", wanted));
+    go(searchPath(wanted));
   });
+}
+
+/** To a customer's staff, a name such as anne.martin is a person in their domains. @param {string} wanted */
+function searchPath(wanted) {
+  const domains = current.login?.domains ?? [];
+  if (wanted.includes("@") || (domains.length && !domains.includes(wanted.toLowerCase()))) return pathOf("find", wanted);
+  return pathOf(wanted.includes(".") ? "domains" : "accounts", wanted);
+}
+
+/** Looks for a local part in each of the caller's domains. @param {string} name @returns {Promise<Content>} */
+async function namesakesScreen(name) {
+  const found = await Promise.all((current.login?.domains ?? []).map((domain) => lookUp(`${name}@${domain}`)));
+  const addresses = [...new Set(found.flatMap((held) => held?.address ?? []))];
+  if (addresses.length === 1) return searchScreen(addresses[0]);
+  if (!addresses.length) {
+    // It may be an account's ID, or another spelling of a domain.
+    const path = pathOf(name.includes(".") ? "domains" : "accounts", name);
+    const other = await get(path).catch((error) => ([403, 404, 422].includes(error.status) ? null : Promise.reject(error)));
+    if (other) return name.includes(".") ? domainScreen(name) : accountScreen(name);
+  }
+  const list = table(addresses, "Nobody in your domains has this name. Check the spelling.", (address) => ({
+    Address: link(pathOf("find", address), address),
+  }));
+  return [breadcrumbs(), heading(name), list];
 }
 
 /** @param {Holder} holder */

@@ -3,7 +3,7 @@
 /** @template T @typedef {{items: T[], next: string?}} Page */
 /** @typedef {{storage_bytes: number?, messages: number?}} Quota */
 /** @typedef {{storage_bytes: number, messages: number}} Usage */
-/** @typedef {{name: string, role: string}} Token */
+/** @typedef {{name: string, role: string, domains: string[], issuer: string?, expires: string}} Token */
 /**
  * @typedef {{id: string, address: string, state: "active" | "suspended" | "removed", suspended_by_domain: boolean,
  *   aliases: string[], quota: Quota, usage: Usage, created: string, last_login: string?, from_source: boolean,
@@ -24,7 +24,7 @@
 /** @typedef {Usage & {name: string, special_use: string[], marked_deleted: number}} Mailbox */
 /**
  * @typedef {{kind: string, name: string?, mailbox: string?, targets: string[], unknown_targets: boolean, detail: string?,
- *   count: number?}} InventoryItem
+ *   count: number?, replies: boolean}} InventoryItem
  */
 /**
  * @typedef {{items: InventoryItem[], omitted: number, external_password: boolean, recipients_per_hour: number?,
@@ -42,6 +42,10 @@
 /** @typedef {Page<HistoryItem> & {complete_since: Record<string, string>}} HistoryPage */
 /**
  * @typedef {{messages: number, mailboxes: {name: string, deleted: string, messages: number}[],
- *   latest: {mailbox: string?, deleted: string, size_bytes: number, sender: string, subject: string}[]}} DeletedMail
+ *   latest: {uid: number?, mailbox: string?, deleted: string, size_bytes: number, sender: string, subject: string}[]}} DeletedMail
  */
-/** @typedef {{accounts: number, messages: number, gone: number, failures: {account: string?, reason: string}[]}} Totals */
+/** @typedef {{mailbox: string, sender: string, subject: string, messages: number}} Match */
+/**
+ * @typedef {{accounts: number, messages: number, gone: number, withheld: number, evicted_bytes: number, evicted_messages: number,
+ *   matches: Match[], failures: {account: string?, reason: string}[]}} Totals
+ */

@@ -7,7 +7,7 @@ function describeDeleted({ messages, mailboxes }) {
   return counted(messages, "message") + (mailboxes.length ? ` and ${counted(mailboxes.length, "folder")}` : "");
 }
 
-/** @param {Account} account @param {Query} filter @param {string} what */
+/** @param {Account} account @param {object} filter @param {string} what */
 function restoreMail(account, filter, what) {
   ask({
     title: `Restore ${what} to ${account.address}?`,
@@ -50,11 +50,15 @@ async function deletedList(account) {
         mayOrOwns("support") &&
         rowButton("Restore", name, () => restoreMail(account, { ...filter, mailbox: name }, `the folder ${name}`)),
     })),
-    table(latest, "", ({ mailbox, deleted, size_bytes, sender, subject }) => ({
+    table(latest, "", ({ uid, mailbox, deleted, size_bytes, sender, subject }) => ({
       "Deleted from": mailbox ?? "An unknown folder",
       Deleted: moment(deleted),
       Message: [subject, aside(sender)],
       Size: formatSize(size_bytes),
+      Action:
+        uid !== null &&
+        mayOrOwns("support") &&
+        rowButton("Restore", subject || `message ${uid}`, () => restoreMail(account, { uid }, "1 message")),
     })),
     found.messages > latest.length && hint(`These are the latest ${latest.length}.`),
   ];

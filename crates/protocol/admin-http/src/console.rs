@@ -31,6 +31,7 @@ const SCRIPT: &str = concat!(
     include_str!("../console/lifecycle.js"),
     include_str!("../console/account.js"),
     include_str!("../console/teams.js"),
+    include_str!("../console/tokens.js"),
     include_str!("../console/domain.js"),
     include_str!("../console/search.js"),
     include_str!("../console/main.js"),

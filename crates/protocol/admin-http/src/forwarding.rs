@@ -34,6 +34,17 @@ pub(crate) struct Forward {
     inactive: Vec<String>,
 }
 
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ForwardChange {
+    #[schema(max_items = 10, example = json!(["anna@example.net"]))]
+    add: Vec<String>,
+    #[schema(max_items = 10)]
+    remove: Vec<String>,
+    /// Unchanged if left out; a new forward then keeps a copy.
+    keep_copy: Option<bool>,
+}
+
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Vacation {
@@ -65,7 +76,7 @@ async fn forward_of(ports: &Guard, account: &AccountSelector) -> Result<Json<For
     }))
 }
 
-async fn change_forward(
+async fn replace_forward(
     ports: &Guard,
     account: AccountSelector,
     new: Option<Forward>,
@@ -77,6 +88,22 @@ async fn change_forward(
     };
     ports
         .forward_set(&changeable(ports, account).await?, forward)
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn edit_forward(
+    ports: &Guard,
+    account: AccountSelector,
+    edit: ForwardChange,
+) -> Result<StatusCode, Problem> {
+    let change = forwarding::TargetChange {
+        replaces: false,
+        added: input::targets("add", &edit.add, FORWARD_TARGETS_MAX)?,
+        removed: input::targets("remove", &edit.remove, FORWARD_TARGETS_MAX)?,
+    };
+    ports
+        .forward_change(&changeable(ports, account).await?, change, edit.keep_copy)
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -130,8 +157,13 @@ async fn change_vacation(
 
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .routes(routes!(get_forward, set_forward, delete_forward))
-        .routes(routes!(get_own_forward, set_own_forward, delete_own_forward))
+        .routes(routes!(get_forward, set_forward, change_forward, delete_forward))
+        .routes(routes!(
+            get_own_forward,
+            set_own_forward,
+            change_own_forward,
+            delete_own_forward
+        ))
         .routes(routes!(get_vacation, set_vacation, delete_vacation))
         .routes(routes!(get_own_vacation, set_own_vacation, delete_own_vacation))
 }
@@ -153,14 +185,27 @@ async fn set_forward(
     Path(path): Path<AccountPath>,
     Body(new): Body<Forward>,
 ) -> Result<StatusCode, Problem> {
-    change_forward(&ports, path.selector()?, Some(new)).await
+    replace_forward(&ports, path.selector()?, Some(new)).await
+}
+
+/// Add and remove targets of an account's forward
+///
+/// The other targets stay as they are: a skipped one is not given to a new holder of its address.
+#[utoipa::path(patch, path = "/v1/accounts/{account}/forward", tag = "forwarding", params(AccountPath),
+    request_body = ForwardChange, responses((status = 204, description = "It is changed.")))]
+async fn change_forward(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(change): Body<ForwardChange>,
+) -> Result<StatusCode, Problem> {
+    edit_forward(&ports, path.selector()?, change).await
 }
 
 /// Remove the forward of an account
 #[utoipa::path(delete, path = "/v1/accounts/{account}/forward", tag = "forwarding", params(AccountPath),
     responses((status = 204, description = "There is none.")))]
 async fn delete_forward(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
-    change_forward(&ports, path.selector()?, None).await
+    replace_forward(&ports, path.selector()?, None).await
 }
 
 /// Show one's own forward
@@ -179,14 +224,24 @@ async fn set_own_forward(
     Owner(ports, account): Owner,
     Body(new): Body<Forward>,
 ) -> Result<StatusCode, Problem> {
-    change_forward(&ports, account, Some(new)).await
+    replace_forward(&ports, account, Some(new)).await
+}
+
+/// Add and remove targets of one's own forward
+#[utoipa::path(patch, path = "/v1/me/forward", tag = "self-service", security(("password" = [])),
+    request_body = ForwardChange, responses((status = 204, description = "It is changed.")))]
+async fn change_own_forward(
+    Owner(ports, account): Owner,
+    Body(change): Body<ForwardChange>,
+) -> Result<StatusCode, Problem> {
+    edit_forward(&ports, account, change).await
 }
 
 /// Remove one's own forward
 #[utoipa::path(delete, path = "/v1/me/forward", tag = "self-service", security(("password" = [])),
     responses((status = 204, description = "There is none.")))]
 async fn delete_own_forward(Owner(ports, account): Owner) -> Result<StatusCode, Problem> {
-    change_forward(&ports, account, None).await
+    replace_forward(&ports, account, None).await
 }
 
 /// Show the vacation reply of an account

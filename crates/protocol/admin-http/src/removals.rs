@@ -39,6 +39,8 @@ pub(crate) struct NewRemoval {
     /// Only messages whose mailbox has an older one with the same content, which gets their flags.
     #[schema(example = true)]
     duplicates: bool,
+    /// Whether the oldest deleted mail may be lost to make room; a count then says how much. Only for one account.
+    evict: bool,
     /// The most messages that this request may remove. Without it, they are only counted.
     #[serde(deserialize_with = "input::amount")]
     expect: Option<u64>,
@@ -96,6 +98,7 @@ async fn remove(ports: &Guard, scope: &AccountScope, new: NewRemoval) -> Totals 
         selection: Some(selection),
         expected: new.expect,
         id: new.id,
+        may_evict: new.evict,
     };
     totals(
         ports.mail_remove(scope, request).await?,
@@ -114,9 +117,10 @@ async fn undo(ports: &Guard, scope: &AccountScope, name: RemovalName) -> Totals 
         messages,
         gone,
         failed,
+        withheld,
         ..
     } = page.totals;
-    if !is_partial && messages + gone + failed == 0 {
+    if !is_partial && messages + gone + failed + withheld == 0 {
         let detail = "the removal has no mail here: it is undone already, has expired, or has another ID";
         return Err(Problem::new(StatusCode::NOT_FOUND, "no_such_removal", detail));
     }

@@ -3,6 +3,7 @@
 use admin_access::Guard;
 use axum::Json;
 use axum::extract::{Path, Query};
+use mailstore::Uid;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::time::Timestamp;
@@ -34,6 +35,10 @@ pub(crate) struct DeletedFilter {
     subject: Option<String>,
     /// Include the drafts that a later version or the sent message has replaced.
     old_drafts: Option<bool>,
+    /// Only the message with this `uid`.
+    #[schema(minimum = 1)]
+    #[param(minimum = 1)]
+    uid: Option<u32>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -54,12 +59,14 @@ struct DeletedMailbox {
 
 #[derive(Serialize, ToSchema)]
 struct DeletedMessage {
+    /// Its number among the deleted mail.
+    uid: Option<u32>,
     mailbox: Option<String>,
     deleted: Time,
     size_bytes: u32,
-    /// Empty except for site administrators.
+    /// Empty except for site administrators, and for an owner whose password is not a help desk's.
     sender: String,
-    /// Empty except for site administrators.
+    /// Empty except for site administrators, and for an owner whose password is not a help desk's.
     subject: String,
 }
 
@@ -89,6 +96,10 @@ impl DeletedFilter {
             sender: self.sender,
             subject: self.subject,
             includes_old_drafts: self.old_drafts.unwrap_or_default(),
+            uid: self
+                .uid
+                .map(|uid| Uid::new(uid).ok_or_else(|| Problem::invalid("`uid` is 0")))
+                .transpose()?,
         })
     }
 }
@@ -134,6 +145,7 @@ async fn find(
         messages: mailbox.messages,
     });
     let latest = found.last.into_iter().map(|message| DeletedMessage {
+        uid: message.uid.map(Uid::get),
         mailbox: message.mailbox.map(|name| name.to_string()),
         deleted: message.deleted.into(),
         size_bytes: message.size,

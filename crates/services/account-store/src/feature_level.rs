@@ -71,6 +71,11 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Account(command) => needed_for_accounts(command),
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
+        Command::Undelete(UndeleteCommand::Remove(remove))
+            if remove.may_evict || remove.remembers_marks || remove.withholds() =>
+        {
+            FeatureLevel::CONSOLE
+        }
         Command::Emails(edit) if edit.charges_net_size || edit.outgoing.iter().any(has_record) => {
             FeatureLevel::SUBMISSIONS
         }
@@ -208,6 +213,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
     match command {
+        ForwardingCommand::ChangeForward { .. } => FeatureLevel::CONSOLE,
         _ if command.has_bindings() => FeatureLevel::IDENTITIES,
         ForwardingCommand::Rebind(_)
         | ForwardingCommand::MarkAsTarget

@@ -257,6 +257,7 @@ impl AccountStore {
                 has_wide_limits,
                 records_release: level >= FeatureLevel::IDENTITIES,
                 has_complete_events: level >= FeatureLevel::IDENTITIES,
+                has_full_history: level >= FeatureLevel::CONSOLE,
                 clock: (level >= FeatureLevel::REMEDIES).then(|| match self.environment().clock_doubt() {
                     Some(_) => ClockTrust::Doubted,
                     None => ClockTrust::Trusted,

@@ -367,12 +367,24 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         query: &DeletedQuery,
     ) -> Result<DeletedMail, StoreError> {
+        if query.uid.is_some() {
+            self.check_console()?;
+        }
+        let is_password_shared = match self.check_password_is_own(account).await {
+            Err(error) if error == BorderError::TemporaryPassword.into() => true,
+            checked => checked.map(|()| false)?,
+        };
         let account = self.select(account).await?;
-        self.at_leader(
-            account,
-            |node| async move { node.deleted_mail(account, query).await },
-        )
-        .await
+        let mut found = self
+            .at_leader(
+                account,
+                |node| async move { node.deleted_mail(account, query).await },
+            )
+            .await?;
+        if is_password_shared {
+            found.hide_headers();
+        }
+        Ok(found)
     }
 
     async fn deleted_restore(
@@ -380,6 +392,10 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
+        // An earlier version would ignore the UID, and restore everything.
+        if query.uid.is_some() {
+            self.check_console()?;
+        }
         let (account, request) = (self.select(account).await?, self.new_request());
         let by = self.cause.as_deref().filter(|_| self.check_support().is_ok());
         self.at_leader(account, |node| async move {

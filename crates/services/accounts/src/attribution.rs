@@ -33,11 +33,19 @@ impl AccountRouter {
 
     /// Fails until every node has the port `NodeSupport`.
     pub(crate) fn check_support(&self) -> Result<(), StoreError> {
+        self.check_finalized(FeatureLevel::REMEDIES)
+    }
+
+    pub(crate) fn check_console(&self) -> Result<(), StoreError> {
+        self.check_finalized(FeatureLevel::CONSOLE)
+    }
+
+    fn check_finalized(&self, level: FeatureLevel) -> Result<(), StoreError> {
         let Some(topology) = self.topology() else {
             return Ok(());
         };
         match topology.known().get() {
-            Some(known) if known.feature_level >= FeatureLevel::REMEDIES => Ok(()),
+            Some(known) if known.feature_level >= level => Ok(()),
             Some(_) => Err(NOT_FINALIZED),
             None => Err(StoreError::unavailable("no storage node reached yet")),
         }

@@ -37,24 +37,9 @@ impl ForwardingAdministration for AccountRouter {
 
     async fn team_change(&self, team: &AccountSelector, change: TargetChange) -> Result<(), StoreError> {
         let info = self.team(team).await?;
-        let team = &info.account;
-        self.check_targets((Some(team.id), &team.address), &change.added, TEAM_TARGETS_MAX)
-            .await?;
-        let added = Box::pin(self.bind_targets(&team.address, &change.added)).await?;
-        let removed = match change.replaces {
-            true => BoundTargets::new(),
-            false => Box::pin(self.removed_by(&info, &change)).await?,
-        };
-        let replaces = change.replaces;
-        self.change_forwarding(
-            team.id,
-            ForwardingCommand::ChangeTargets(TargetChange {
-                replaces,
-                added,
-                removed,
-            }),
-        )
-        .await
+        let change = self.bind_change(&info, &change, TEAM_TARGETS_MAX).await?;
+        self.change_forwarding(info.account.id, ForwardingCommand::ChangeTargets(change))
+            .await
     }
 
     async fn team_remove(&self, team: &AccountSelector) -> Result<(), StoreError> {
@@ -92,6 +77,29 @@ impl ForwardingAdministration for AccountRouter {
         .await
     }
 
+    async fn forward_change(
+        &self,
+        account: &AccountSelector,
+        change: TargetChange,
+        keeps_copy: Option<bool>,
+    ) -> Result<(), StoreError> {
+        let info = self.stored_account(account).await?;
+        if !change.added.is_empty() || keeps_copy == Some(false) {
+            self.check_password_is_own(account).await?;
+            self.check_owner_may_send(&info)?;
+        }
+        let change = self.bind_change(&info, &change, FORWARD_TARGETS_MAX).await?;
+        let command = if self.check_console().is_ok() {
+            ForwardingCommand::ChangeForward { change, keeps_copy }
+        } else {
+            // Until the upgrade is finalized, the later of two simultaneous changes wins.
+            let mut forward = info.forwarding.forward;
+            forward.change(&change, keeps_copy);
+            ForwardingCommand::SetForward(forward)
+        };
+        self.change_forwarding(info.account.id, command).await
+    }
+
     async fn vacation_set(
         &self,
         account: &AccountSelector,
@@ -107,6 +115,28 @@ impl ForwardingAdministration for AccountRouter {
 }
 
 impl AccountRouter {
+    async fn bind_change(
+        &self,
+        info: &AccountInfo,
+        change: &TargetChange,
+        targets_max: usize,
+    ) -> Result<TargetChange<Target>, StoreError> {
+        let owner = &info.account;
+        self.check_targets((Some(owner.id), &owner.address), &change.added, targets_max)
+            .await?;
+        let added = Box::pin(self.bind_targets(&owner.address, &change.added)).await?;
+        let removed = if change.replaces {
+            BoundTargets::new()
+        } else {
+            Box::pin(self.removed_by(info, change)).await?
+        };
+        Ok(TargetChange {
+            replaces: change.replaces,
+            added,
+            removed,
+        })
+    }
+
     /// Returns the stored targets that a change removes: those that are listed under the removed addresses or are their accounts, and
     /// the former holders of the added ones.
     async fn removed_by(

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::{BoxFuture, ready};
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::border::Agent;
 use mailstore::plural::counted;
 use mailstore::ports::{AccountScope, Administration, BoxStream, TenantAdministration};
 use mailstore::query::AccountInfo;
@@ -187,7 +188,13 @@ impl Removal {
     }
 
     async fn count(self: Arc<Self>, account: AccountId) -> Result<RemovalStep, StoreError> {
-        let step = self.call(account, None).await?;
+        let mut step = self.call(account, None).await?;
+        if self.router.agent != Agent::Site {
+            for found in &mut step.matches {
+                found.sender.clear();
+                found.subject.clear();
+            }
+        }
         self.counted.fetch_add(step.messages, Ordering::Relaxed);
         Ok(step)
     }
@@ -195,7 +202,7 @@ impl Removal {
     /// Counts again, so that the walk needs no memory of each account, and reserves that many of the expected messages.
     async fn remove(self: Arc<Self>, account: AccountId) -> Result<RemovalStep, StoreError> {
         let found = self.call(account, None).await?;
-        if found.messages == 0 {
+        if found.messages == 0 && found.withheld == 0 {
             return Ok(RemovalStep {
                 is_count: false,
                 ..found
@@ -211,6 +218,7 @@ impl Removal {
             .await?;
         Ok(RemovalStep {
             messages: step.messages.min(found.messages),
+            withheld: step.withheld.min(found.withheld),
             ..step
         })
     }

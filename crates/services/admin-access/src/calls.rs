@@ -7,8 +7,8 @@ use mailstore::domain::DomainField;
 use mailstore::support::MailSelection;
 
 use crate::details::{
-    describe_change, describe_domain, describe_forward, describe_grant, describe_limits, describe_rules,
-    describe_selection, describe_switch, describe_targets,
+    describe_change, describe_domain, describe_forward, describe_forward_change, describe_grant,
+    describe_limits, describe_rules, describe_selection, describe_switch, describe_targets,
 };
 use crate::guard::{Guard, Progress, name_of};
 use crate::policy::Call;
@@ -113,6 +113,8 @@ mailstore::forwarding_calls!(guarded {
     // A help desk may end a forward, but with a new one it could read mail.
     forward_set(account, forward) = logged(if forward.targets.is_empty() { Support } else { Provision }, Account(account))
         .or_owner().with(describe_forward(&forward));
+    forward_change(account, change, keeps_copy) = logged(Provision, Account(account))
+        .or_owner().with(describe_forward_change(&change, keeps_copy));
     vacation_set(account, vacation) = logged(Support, Account(account)).or_owner().with(if vacation.is_some() { "on" } else { "off" });
 });
 
@@ -120,7 +122,7 @@ mailstore::support_calls!(guarded {
     by administration;
 
     account_inventory(account) = logged(Support, Account(account)).or_owner();
-    account_secure(account, secret) = logged(Support, Account(account));
+    account_secure(account, secret) = logged(Support, Account(account)), then log_disabled;
     account_set_sending_limit(account, limit) = logged(Site, Account(account)).with_any(limit);
     account_history(account, query) = logged(if query.sender.is_some() { Site } else { Support }, Account(account)).or_owner();
     mail_remove(scope, removal) = removing(scope, &removal), then follow;
@@ -278,9 +280,10 @@ fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
         other if other.is_clutter() => for_scope(scope),
         _ => Site,
     };
+    let eviction = if removal.may_evict { ", may evict" } else { "" };
     let action = removal.expected.map_or_else(
         || "count".to_owned(),
-        |most| format!("{}: at most {most}", removal.id),
+        |most| format!("{}: at most {most}{eviction}", removal.id),
     );
     logged(need, target_of(scope)).with(format!("{action}, {}", describe_selection(&selection)))
 }

@@ -107,3 +107,12 @@ pub(crate) fn describe_selection(selection: &MailSelection) -> String {
     ];
     Vec::from_iter(conditions.into_iter().flatten()).join(", ")
 }
+
+pub(crate) fn describe_forward_change(change: &TargetChange, keeps_copy: Option<bool>) -> String {
+    let copy = match keeps_copy {
+        Some(true) => ", with a copy",
+        Some(false) => ", without a copy",
+        None => "",
+    };
+    describe_change(change) + copy
+}

@@ -13,7 +13,7 @@ use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
-use mailstore::support::{self, Attribution, Party, clipped};
+use mailstore::support::{self, Attribution, Inventory, Party, clipped};
 use mailstore::undelete::DeletedMail;
 
 use crate::issued_tokens::TokenError;
@@ -268,20 +268,29 @@ impl Permit<'_> {
         }))
     }
 
-    /// Senders and subjects are mail, which only site administrators may read.
+    /// Adds what securing has disabled to the audit log.
+    pub(crate) fn log_disabled(
+        mut self,
+        result: Result<Inventory, StoreError>,
+    ) -> Result<Inventory, StoreError> {
+        let disabled = Vec::from_iter(result.iter().flat_map(Inventory::descriptions));
+        if let Some(entry) = &mut self.entry
+            && !disabled.is_empty()
+        {
+            entry.detail = Some(format!("disabled {}", disabled.join(", ")));
+        }
+        self.finish(result)
+    }
+
+    /// Senders and subjects are mail, which only its owner and site administrators may read.
     pub(crate) fn hide_headers(
         self,
         mut result: Result<DeletedMail, StoreError>,
     ) -> Result<DeletedMail, StoreError> {
-        if let Some(mail) = result
-            .as_mut()
-            .ok()
-            .filter(|_| *self.authority != Authority::SITE_ADMIN)
-        {
-            for message in &mut mail.last {
-                message.sender.clear();
-                message.subject.clear();
-            }
+        if let Some(mail) = result.as_mut().ok().filter(|_| {
+            *self.authority != Authority::SITE_ADMIN && !matches!(self.authority, Authority::Owner(_))
+        }) {
+            mail.hide_headers();
         }
         self.finish(result)
     }

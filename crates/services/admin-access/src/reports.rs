@@ -6,6 +6,8 @@ use utoipa::ToSchema;
 
 /// Maximum number of accounts that a removal names.
 const FAILURES_MAX: usize = 1000;
+/// Maximum number of lines in its preview.
+const MATCHES_MAX: usize = 50;
 
 /// Everything in an account that outlives its password.
 #[derive(Serialize, ToSchema)]
@@ -36,6 +38,8 @@ pub struct InventoryItem {
     pub targets: Vec<String>,
     /// Whether a script may send to others too, such as computed addresses.
     pub unknown_targets: bool,
+    /// Whether a script may send vacation replies.
+    pub replies: bool,
     /// The protocols, rights, reply text or signature.
     pub detail: Option<String>,
     /// The number of queued messages or events.
@@ -133,6 +137,27 @@ pub struct Removal {
     pub failed: u64,
     /// The first 1,000 of them.
     pub failures: Vec<RemovalFailure>,
+    /// The matching messages that their owners had deleted. A removal keeps an undelete from restoring them, until it is undone.
+    pub withheld: u64,
+    /// In a count that may evict: the size of the oldest deleted mail that would be lost, at least.
+    pub evicted_bytes: u64,
+    /// The same for a quota of messages.
+    pub evicted_messages: u64,
+    /// In a count: the first 50 sorts of matching messages. With a condition on a header, they cover 100 in each account.
+    pub matches: Vec<RemovalMatch>,
+}
+
+/// Matching messages that look alike.
+#[derive(Serialize, ToSchema)]
+pub struct RemovalMatch {
+    /// Their mailbox.
+    pub mailbox: String,
+    /// Empty without a condition on a header, and except for site administrators.
+    pub sender: String,
+    /// Likewise.
+    pub subject: String,
+    /// Their number.
+    pub messages: u64,
 }
 
 /// An account that is not done.
@@ -151,11 +176,33 @@ impl Removal {
         self.accounts += u64::from(step.messages > 0);
         self.messages += step.messages;
         self.gone += step.gone;
+        self.withheld += step.withheld;
+        self.evicted_bytes += step.evicted_bytes;
+        self.evicted_messages += step.evicted_messages;
+        for found in step.matches {
+            self.add_match(found);
+        }
         self.failed += u64::from(step.failure.is_some());
         if let Some(reason) = step.failure.filter(|_| self.failures.len() < FAILURES_MAX) {
             self.failures.push(RemovalFailure {
                 account: given(step.address),
                 reason,
+            });
+        }
+    }
+
+    fn add_match(&mut self, new: support::RemovalMatch) {
+        let mut known = self.matches.iter_mut();
+        if let Some(like) = known
+            .find(|old| old.mailbox == new.mailbox && old.sender == new.sender && old.subject == new.subject)
+        {
+            like.messages += new.messages;
+        } else if self.matches.len() < MATCHES_MAX {
+            self.matches.push(RemovalMatch {
+                mailbox: new.mailbox,
+                sender: new.sender,
+                subject: new.subject,
+                messages: new.messages,
             });
         }
     }
@@ -180,6 +227,7 @@ impl From<support::Inventory> for Inventory {
             mailbox: given(item.mailbox),
             targets: item.targets,
             unknown_targets: item.has_unknown_targets,
+            replies: item.replies,
             detail: given(item.detail),
             count: given(item.count),
         });

@@ -42,7 +42,7 @@ const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore 
     account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
                             account_set_limits account_switch_protocols alias_add alias_remove app_password_add domain_set \
-    team_add team_change team_remove forward_set";
+    team_add team_change team_remove forward_set forward_change";
 
 pub(crate) struct Storage;
 
@@ -202,7 +202,7 @@ async fn owner_manages_only_own_credentials_and_forwarding() {
     assert_eq!(allowed(&owner, OWN).await, names(&[]));
     let expected = names(&[
         "account_show account_set_secret app_password_add app_password_remove",
-        "forward_set vacation_set account_inventory account_history deleted_list deleted_restore",
+        "forward_set forward_change vacation_set account_inventory account_history deleted_list deleted_restore",
     ]);
     assert_eq!(allowed(&owner, &own.to_string()).await, expected);
     assert_eq!(allowed(&owner, &AccountId([2; 16]).to_string()).await, names(&[]));

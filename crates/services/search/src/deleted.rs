@@ -59,8 +59,11 @@ impl SearchService {
                 read::deleted(rows, mailbox.as_ref(), (since, before)).map_err(StoreError::from)
             });
             let mut found = lookup.await?;
+            if let Some(uid) = query.uid {
+                found.messages = found.messages.intersection(&UidSet::from_iter([uid]));
+            }
             let conditions = conditions(query);
-            if !conditions.is_empty() {
+            if !conditions.is_empty() || query.uid.is_some() {
                 found.mailboxes.clear();
             }
             if !conditions.is_empty() && !found.messages.is_empty() {
@@ -119,6 +122,7 @@ impl SearchService {
                     .iter()
                     .find(|(_, uids)| uids.contains(record.uid));
                 DeletedMessage {
+                    uid: Some(record.uid),
                     mailbox: source.map(|(name, _)| name.clone()),
                     deleted: record.saved,
                     size: record.size,
@@ -143,7 +147,7 @@ fn conditions(query: &DeletedQuery) -> Vec<SearchKey> {
 }
 
 /// Returns the sender and subject of each message. An unreadable message does not fail the listing.
-fn senders_and_subjects(
+pub(crate) fn senders_and_subjects(
     content: &GroupContent,
     records: &[MessageRecord],
 ) -> Result<Vec<(String, String)>, StoreError> {

@@ -9,15 +9,19 @@ use mailstore::account::QuotaUsage;
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageRecord;
-use mailstore::support::MailSelection;
-use mailstore::{AccountId, StoreError, Uid};
+use mailstore::name::MailboxName;
+use mailstore::support::{MailSelection, RemovalMatch};
+use mailstore::{AccountId, MailboxId, StoreError, Uid, UidSet};
 use mailstore_engine::read::{self, Candidates};
 
 use crate::candidate::Content;
+use crate::deleted::senders_and_subjects;
 use crate::service::SearchService;
 
 /// Number of headers that are read in one turn of the search pool.
 const BATCH_MESSAGES: usize = 1024;
+/// Number of messages of an account whose headers a preview shows.
+const PREVIEW_MESSAGES_MAX: usize = 100;
 
 type Message = (FlagBits, MessageRecord);
 
@@ -30,6 +34,10 @@ pub struct SelectedMail {
     pub usage: QuotaUsage,
     /// The number of messages whose header could not be read. They do not match.
     pub unreadable: u64,
+    /// The mailbox of deleted mail, with the matching messages that an undelete would restore.
+    pub deleted: Option<(Mailbox, UidSet)>,
+    /// The first of the messages that were selected by a header.
+    samples: Vec<(MailboxName, MessageRecord)>,
 }
 
 /// One of them.
@@ -65,6 +73,14 @@ impl SearchService {
                 found.unreadable += verdicts.iter().filter(|verdict| verdict.is_none()).count() as u64;
                 let mut verdicts = verdicts.into_iter();
                 messages.retain(|_| verdicts.next().flatten() == Some(true));
+                if mailbox.id == MailboxId::DELETED {
+                    found.deleted = Some((mailbox, messages.iter().map(|(_, record)| record.uid).collect()));
+                    continue;
+                }
+                let samples = messages.iter().take(PREVIEW_MESSAGES_MAX - found.samples.len());
+                found
+                    .samples
+                    .extend(samples.map(|(_, record)| (mailbox.name.clone(), *record)));
             }
             let (mut oldest, mut selected) = (BTreeMap::new(), Vec::new());
             for (flags, MessageRecord { uid, blob, size, .. }) in messages {
@@ -83,6 +99,46 @@ impl SearchService {
             found.mailboxes.push((mailbox, selected));
         }
         Ok(found)
+    }
+
+    /// Describes selected messages: by their senders and subjects if a header has selected them, and otherwise by mailbox.
+    ///
+    /// # Errors
+    /// If the account cannot be read.
+    pub async fn preview(
+        &self,
+        account: AccountId,
+        found: &SelectedMail,
+    ) -> Result<Vec<RemovalMatch>, StoreError> {
+        if found.samples.is_empty() {
+            let filled = found
+                .mailboxes
+                .iter()
+                .filter(|(_, messages)| !messages.is_empty());
+            let counts = filled.map(|(mailbox, messages)| RemovalMatch {
+                mailbox: mailbox.name.to_string(),
+                messages: messages.len() as u64,
+                ..RemovalMatch::default()
+            });
+            return Ok(counts.take(PREVIEW_MESSAGES_MAX).collect());
+        }
+        let records = Vec::from_iter(found.samples.iter().map(|(_, record)| *record));
+        let describe = move |content: &GroupContent| senders_and_subjects(content, &records);
+        let headers = self
+            .store
+            .with_content((self.store.group_of(account), account), describe)
+            .await?;
+        let matches = found
+            .samples
+            .iter()
+            .zip(headers)
+            .map(|((mailbox, _), (sender, subject))| RemovalMatch {
+                mailbox: mailbox.to_string(),
+                sender,
+                subject,
+                messages: 1,
+            });
+        Ok(matches.collect())
     }
 
     /// Returns whether each message matches; `None` for one that cannot be read.

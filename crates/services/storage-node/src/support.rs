@@ -100,7 +100,8 @@ impl NodeSupport for Node {
             Some(known) if known.rank > by.rank => {
                 step.failure = Some("an administrator with more rights has made this removal".to_owned())
             }
-            Some(_) => {
+            Some(known) => {
+                step.withheld = known.withheld.len();
                 step.messages = self
                     .commit_restore(account, id, UndeleteCommand::Undo(removal.clone()), by)
                     .await?

@@ -48,6 +48,7 @@ mod slow_disk;
 mod topology;
 mod world;
 
+pub use ::jmap::method_names as jmap_methods;
 pub use agreement::unfinished;
 pub use backups::backup_in_memory;
 pub use bucket::{BucketState, SimBucket};

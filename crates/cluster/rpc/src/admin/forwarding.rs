@@ -17,6 +17,8 @@ mailstore::forwarding_calls!(admin_service {
     team_remove(team) = admin::TEAM_REMOVE(team);
     domain_teams(name, page) as Items = admin::DOMAIN_TEAMS((name, page));
     forward_set(account, forward) = admin::FORWARD_SET(ForwardSetRequest { account, forward as Required });
+    forward_change(account, change, keeps_copy)
+        = admin::FORWARD_CHANGE(ForwardChangeRequest { account, change as Required, keeps_copy });
     vacation_set(account, vacation) = admin::VACATION_SET(VacationSetRequest { account, vacation as Option<Checked> });
 });
 

@@ -12,10 +12,10 @@ use crate::generated::admin::moment::Moment;
 use crate::wire::{Wire, messages};
 
 messages! {
-    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject, includes_old_drafts };
+    DeletedQuery => DeletedQuery { mailbox, since, before, sender, subject, includes_old_drafts, uid };
     DeletedMail => DeletedMail { mailboxes, messages, last };
     DeletedMailbox => DeletedMailbox { id, name, deleted, messages };
-    DeletedMessage => DeletedMessage { mailbox, deleted, size => size_bytes, sender, subject };
+    DeletedMessage => DeletedMessage { uid, mailbox, deleted, size => size_bytes, sender, subject };
     Restored => DeletedRestoreResponse { messages, mailboxes };
 }
 

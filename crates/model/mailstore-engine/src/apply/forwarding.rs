@@ -57,6 +57,7 @@ fn change(
     let (forward, is_team) = (&mut forwarding.forward, marks.has(AccountMarks::TEAM));
     match command {
         ForwardingCommand::SetForward(_)
+        | ForwardingCommand::ChangeForward { .. }
         | ForwardingCommand::SetVacation(_)
         | ForwardingCommand::SwapVacation(_)
             if is_team =>
@@ -67,6 +68,7 @@ fn change(
             forward.targets.clone_from(&new.targets);
             forward.keeps_copy = new.keeps_copy && !new.targets.is_empty();
         }
+        ForwardingCommand::ChangeForward { change, keeps_copy } => forward.change(change, *keeps_copy),
         ForwardingCommand::SetVacation(vacation) => forwarding.vacation.clone_from(vacation),
         ForwardingCommand::SwapVacation(swap) => forwarding.vacation.clone_from(&swap.new.enabled),
         ForwardingCommand::MakeTeam {

@@ -15,7 +15,7 @@ use mailstore::command::{AccountCommand, Command, Entry};
 use mailstore::error::TableError;
 use mailstore::policy::{ClockTrust, EntryPolicy};
 use mailstore::reply::Reply;
-use mailstore::support::{HistoryItem, Ring, SupportCommand, Tallies};
+use mailstore::support::{HistoryItem, Ring, SupportCommand, Tallies, TallyEviction};
 use mailstore::time::Timestamp;
 
 /// An actor's like changes within this time share an item.
@@ -37,6 +37,11 @@ pub(super) fn record(
     };
     let mut items = mail::describe(work, policy, command, reply)?;
     items.extend(settings::describe(work, command));
+    if let Reply::Secured(disabled) = reply
+        && policy.has_full_history
+    {
+        items.extend(settings::describe_disabled(disabled));
+    }
     items.retain(|item| item.count > 0);
     items.truncate(ITEMS_MAX);
     if items.is_empty() && !is_pruning(command) {
@@ -87,8 +92,13 @@ pub(super) fn store_tallies(work: &mut Workspace<'_>, entry: &Entry) -> Result<(
     let newer = policy.attribution.as_ref().map_or(&[][..], |by| &by.tallies);
     let is_due = (!newer.is_empty() || is_pruning(&entry.command)) && !work.erases_history;
     if let Some(retention) = policy.history.filter(|retention| is_due && !retention.is_zero()) {
+        let eviction = if policy.has_full_history {
+            TallyEviction::Strangers
+        } else {
+            TallyEviction::Oldest
+        };
         let Tallies { items, dropped } =
-            read::tallies(work.stored(), newer, horizon(work, policy, retention))?;
+            read::tallies(work.stored(), newer, horizon(work, policy, retention), eviction)?;
         match items.is_empty() {
             true => work.delete(key::TALLIES.to_vec()),
             false => work.put(key::TALLIES.to_vec(), row::write(&TalliesRow { items, dropped })),

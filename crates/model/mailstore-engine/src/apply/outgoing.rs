@@ -139,7 +139,7 @@ fn enqueue(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {
 fn retry(work: &mut Workspace<'_>, number: OutgoingNumber) -> Result<(), TableError> {
     let waiting = stored(work, number)?.filter(|outgoing| outgoing.last_result.is_some());
     if let Some(outgoing) = waiting {
-        let due = work.counters.log_time.min(outgoing.due);
+        let due = outgoing.mail.earliest(work.counters.log_time).min(outgoing.due);
         remove(work, &outgoing);
         put(work, &Outgoing { due, ..outgoing });
         work.notify(WorkEvent::OutgoingAdded);

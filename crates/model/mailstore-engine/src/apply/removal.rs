@@ -16,6 +16,9 @@ use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 
 pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<Reply, Abort> {
+    if command.withholds() {
+        return withhold(work, command);
+    }
     let id = command.mailbox;
     virtual_mailbox::check_real(work, id)?;
     let is_marked = |state: &MessageState| state.flags.has(SystemFlag::Deleted);
@@ -36,18 +39,18 @@ pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<R
             .sum(),
         messages: states.len() as u64,
     };
-    if !read::deleted_has_room(work.stored(), usage)? {
+    if !command.may_evict && read::deleted_surplus(work.stored(), usage)? != QuotaUsage::default() {
         return Err(Rejection::OverQuota.into());
     }
     let deleted = read::mailbox(work.stored(), &MailboxRef::Id(MailboxId::DELETED))?;
     let first = deleted.map_or(Some(Uid::MIN), |deleted| deleted.uid_next);
-    let mut removal = read::removal(work.stored(), &command.id)?.unwrap_or_default();
-    removal.time = work.counters.log_time;
-    removal.rank = removal.rank.max(command.rank);
-    removal.is_hidden |= command.is_hidden;
-    removal
-        .uids
-        .extend(std::iter::successors(first, |uid| uid.next()).take(states.len()));
+    let mut removal = continued(work, command)?;
+    for (uid, state) in std::iter::successors(first, |uid| uid.next()).zip(&states) {
+        removal.uids.insert(uid);
+        if command.remembers_marks && is_marked(state) {
+            removal.marked.insert(uid);
+        }
+    }
     if !states.is_empty() {
         work.put(key::removal(&command.id), removal.encode());
     }
@@ -59,19 +62,38 @@ pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<R
     )
 }
 
+fn withhold(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<Reply, Abort> {
+    let mut removal = continued(work, command)?;
+    removal.withheld.extend(retained(work, &command.uids)?.iter());
+    work.put(key::removal(&command.id), removal.encode());
+    Ok(Reply::Done)
+}
+
+/// Returns the removal that a command begins or adds to.
+fn continued(work: &Workspace<'_>, command: &RemoveMail) -> Result<read::Removal, Abort> {
+    let mut removal = read::removal(work.stored(), &command.id)?.unwrap_or_default();
+    removal.time = work.counters.log_time;
+    removal.rank = removal.rank.max(command.rank);
+    removal.is_hidden |= command.is_hidden;
+    Ok(removal)
+}
+
 pub(super) fn undo(work: &mut Workspace<'_>, id: &str) -> Result<Reply, Abort> {
     let mut removal = read::removal(work.stored(), id)?.ok_or(Rejection::NoSuchMessage)?;
     let retained = retained(work, &removal.uids)?;
     removal.uids = removal.uids.difference(&retained);
+    removal.withheld = UidSet::new();
+    let marked = std::mem::take(&mut removal.marked);
     work.put(key::removal(id), removal.encode());
     work.entry_limits = Some(QuotaLimits::default());
-    undelete::restore(work, &retained, &[])
+    undelete::restore(work, &retained, &[], &marked)
 }
 
 /// Forgets the old removals that have no messages left besides the `expired` ones.
 pub(super) fn forget(work: &mut Workspace<'_>, before: Timestamp, expired: &UidSet) -> Result<(), Abort> {
     for (key, removal) in read::all_removals(work.stored())? {
-        if removal.time < before && retained(work, &removal.uids.difference(expired))?.is_empty() {
+        let uids = UidSet::from_iter(removal.uids.iter().chain(removal.withheld.iter()));
+        if removal.time < before && retained(work, &uids.difference(expired))?.is_empty() {
             work.delete(key);
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
         }
         UndeleteCommand::Restore { messages, mailboxes } => {
             work.check_not_removed()?;
-            restore(work, messages, mailboxes)
+            restore(work, messages, mailboxes, &UidSet::new())
         }
         // Allowed in every account state.
         UndeleteCommand::Expire {
@@ -291,6 +291,7 @@ pub(super) fn restore(
     work: &mut Workspace<'_>,
     messages: &UidSet,
     mailboxes: &[MailboxId],
+    marked: &UidSet,
 ) -> Result<Reply, Abort> {
     let states = work.select(DELETED_MAILBOX, messages)?;
     let uids: UidSet = states.iter().map(|state| state.uid).collect();
@@ -307,7 +308,10 @@ pub(super) fn restore(
         for (state, record) in states.iter().zip(&records) {
             let origin = origins.get(&state.uid);
             let target = targets.location(work, origin)?;
-            let flags = keywords::translated_lossy(work, &table, target, unmarked(state.flags))?;
+            let mut flags = keywords::translated_lossy(work, &table, target, unmarked(state.flags))?;
+            if marked.contains(state.uid) {
+                flags = flags.with(FlagBits::system(SystemFlag::Deleted));
+            }
             let arrived = incoming.entry(target).or_default();
             arrived.push(Incoming::from_record(record, flags));
         }

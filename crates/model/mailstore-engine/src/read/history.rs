@@ -11,7 +11,7 @@ use crate::rows::ReadRows;
 use mailstore::codec::proto::{HistoryRingsRow, TalliesRow};
 use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
-use mailstore::support::{History, HistoryItem, HistoryQuery, Ring, Tallies, clipped};
+use mailstore::support::{History, HistoryItem, HistoryQuery, Ring, Tallies, TallyEviction, clipped};
 use mailstore::time::Timestamp;
 
 pub(crate) fn history_rings(rows: &dyn ReadRows) -> Result<Option<HistoryRingsRow>, ReadError> {
@@ -26,6 +26,7 @@ pub(crate) fn tallies(
     rows: &dyn ReadRows,
     newer: &[HistoryItem],
     horizon: Timestamp,
+    eviction: TallyEviction,
 ) -> Result<Tallies, ReadError> {
     let stored = rows
         .get(key::TALLIES)?
@@ -37,7 +38,7 @@ pub(crate) fn tallies(
     for item in newer.iter().filter(|item| item.count > 0 && item.time > erased) {
         let mut item = item.clone();
         name_app_password(rows, &mut item)?;
-        tallies.add(&item);
+        tallies.add(&item, eviction);
     }
     tallies.items.retain(|item| item.until >= horizon.0);
     Ok(tallies)
@@ -73,7 +74,7 @@ pub fn is_history_overdue(rows: &dyn ReadRows, horizon: Option<Timestamp>) -> Re
                 .any(|ring| ring.first < ring.next && is_old(ring.oldest))
     };
     Ok(history_rings(rows)?.is_some_and(has_old_item)
-        || tallies(rows, &[], Timestamp(0))?
+        || tallies(rows, &[], Timestamp(0), TallyEviction::Strangers)?
             .items
             .iter()
             .any(|item| is_old(item.until)))
@@ -89,7 +90,7 @@ pub fn history(
     counted: &Tallies,
     retained: Range<Timestamp>,
 ) -> Result<History, ReadError> {
-    let tallies = tallies(rows, &counted.items, retained.start)?;
+    let tallies = tallies(rows, &counted.items, retained.start, TallyEviction::Strangers)?;
     // A cursor sorts by time, and then by the key of a row or the hash of a tally.
     let cursor = |item: &HistoryItem, rank: u64| format!("{:016x}{rank:016x}", item.until);
     let mut all = Vec::from_iter(

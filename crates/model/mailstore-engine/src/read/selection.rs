@@ -39,15 +39,22 @@ pub struct Removal {
     pub rank: u32,
     /// The deleted messages that no undo has restored.
     pub uids: UidSet,
+    /// Those of them that had `\Deleted`.
+    pub(crate) marked: UidSet,
+    /// The matching messages that were deleted before.
+    pub withheld: UidSet,
 }
 
 impl Removal {
     pub(crate) fn encode(&self) -> Bytes {
+        let optional = |uids: &UidSet| (!uids.is_empty()).then(|| uids.into());
         row::write(&proto::RemovalRow {
             time: self.time.0,
             rank: self.rank,
             is_hidden: self.is_hidden,
             uids: Some((&self.uids).into()),
+            marked: optional(&self.marked),
+            withheld: optional(&self.withheld),
         })
     }
 
@@ -58,6 +65,8 @@ impl Removal {
             rank: row.rank,
             is_hidden: row.is_hidden,
             uids: required(row.uids, "uids")?,
+            marked: row.marked.unwrap_or_default().try_into()?,
+            withheld: row.withheld.unwrap_or_default().try_into()?,
         })
     }
 }
@@ -84,11 +93,11 @@ pub(crate) fn all_removals(rows: &dyn ReadRows) -> Result<Vec<(Vec<u8>, Removal)
     Ok(all)
 }
 
-/// Returns whether this much more deleted mail would evict none.
+/// Returns by how much the deleted mail would exceed its limits with this much more.
 ///
 /// # Errors
 /// If the tables cannot be read.
-pub fn deleted_has_room(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<bool, ReadError> {
+pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<QuotaUsage, ReadError> {
     if let Some(deleted) = mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
         more.storage_bytes += deleted.size_bytes;
         more.messages += u64::from(deleted.messages);
@@ -96,10 +105,24 @@ pub fn deleted_has_room(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<boo
     let limits = profile_and_counters(rows)?
         .map(|(profile, _)| profile.limits)
         .unwrap_or_default();
-    Ok(limits
-        .storage_bytes
-        .is_none_or(|limit| more.storage_bytes <= limit)
-        && limits.messages.is_none_or(|limit| more.messages <= limit))
+    Ok(QuotaUsage {
+        storage_bytes: more
+            .storage_bytes
+            .saturating_sub(limits.storage_bytes.unwrap_or(u64::MAX)),
+        messages: more.messages.saturating_sub(limits.messages.unwrap_or(u64::MAX)),
+    })
+}
+
+/// Returns the deleted messages that an ordinary undelete skips.
+fn hidden_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
+    let mut hidden = UidSet::new();
+    for (_, removal) in all_removals(rows)?
+        .iter()
+        .filter(|(_, removal)| removal.is_hidden)
+    {
+        hidden.extend(removal.uids.iter().chain(removal.withheld.iter()));
+    }
+    Ok(hidden)
 }
 
 /// Returns the messages that match the mailbox, the period and the flag of a selection.
@@ -112,10 +135,12 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
     // As for expiry, the age of mail in Trash or Junk counts from when it was put there.
     let is_by_save_date = selection.is_clutter() && !selection.has_header();
     let mut found = Vec::new();
-    for mailbox in mailboxes(rows)?
-        .into_iter()
-        .filter(|mailbox| selection.covers(mailbox))
-    {
+    let mut covered = mailboxes(rows)?;
+    covered.retain(|mailbox| selection.covers(mailbox));
+    if selection.covers_deleted() {
+        covered.extend(mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))?);
+    }
+    for mailbox in covered {
         let mut messages = Vec::new();
         each_message(rows, &mailbox, &mut |flags, record| {
             let dated = u64::try_from(record.internal_date.seconds)
@@ -130,6 +155,10 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
                 messages.push((flags, record));
             }
         })?;
+        if mailbox.id == MailboxId::DELETED {
+            let hidden = hidden_uids(rows)?;
+            messages.retain(|(_, record)| !hidden.contains(record.uid));
+        }
         found.extend((!messages.is_empty()).then_some(Candidates { mailbox, messages }));
     }
     Ok(found)
@@ -146,17 +175,8 @@ pub fn lost(
     includes_old_drafts: bool,
 ) -> Result<UidSet, ReadError> {
     let content = |record: &MessageRecord| (record.email_id, record.size);
-    let mut hidden = BTreeSet::new();
-    for (_, removal) in all_removals(rows)?
-        .iter()
-        .filter(|(_, removal)| removal.is_hidden)
-    {
-        hidden.extend(
-            messages(rows, MailboxId::DELETED, &removal.uids, usize::MAX)?
-                .iter()
-                .map(content),
-        );
-    }
+    let hidden = messages(rows, MailboxId::DELETED, &hidden_uids(rows)?, usize::MAX)?;
+    let hidden = BTreeSet::from_iter(hidden.iter().map(content));
     let mut records = messages(rows, MailboxId::DELETED, &found.messages, usize::MAX)?;
     records.retain(|record| !hidden.contains(&content(record)));
     let wanted: UidSet = records.iter().map(|record| record.uid).collect();

@@ -96,6 +96,30 @@ fn targets(unbound: &[String], bound: Vec<proto::Target>) -> Result<BoundTargets
     unbound.chain(bound.into_iter().map(Target::try_from)).collect()
 }
 
+impl From<&TargetChange<Target>> for proto::TargetChange {
+    fn from(change: &TargetChange<Target>) -> Self {
+        Self {
+            replaces: change.replaces,
+            added: unbound(&change.added),
+            removed: unbound(&change.removed),
+            added_bound: bound(&change.added),
+            removed_bound: bound(&change.removed),
+        }
+    }
+}
+
+impl TryFrom<proto::TargetChange> for TargetChange<Target> {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::TargetChange) -> Result<Self, DecodeError> {
+        Ok(Self {
+            replaces: wire.replaces,
+            added: targets(&wire.added, wire.added_bound)?,
+            removed: targets(&wire.removed, wire.removed_bound)?,
+        })
+    }
+}
+
 impl From<&ForwardingCommand> for proto::ForwardingCommand {
     fn from(command: &ForwardingCommand) -> Self {
         let kind = match command {
@@ -116,13 +140,13 @@ impl From<&ForwardingCommand> for proto::ForwardingCommand {
                 bound: bound(targets),
                 from_source: *is_from_source,
             }),
-            ForwardingCommand::ChangeTargets(change) => Kind::ChangeTargets(proto::TargetChange {
-                replaces: change.replaces,
-                added: unbound(&change.added),
-                removed: unbound(&change.removed),
-                added_bound: bound(&change.added),
-                removed_bound: bound(&change.removed),
-            }),
+            ForwardingCommand::ChangeTargets(change) => Kind::ChangeTargets(change.into()),
+            ForwardingCommand::ChangeForward { change, keeps_copy } => {
+                Kind::ChangeForward(proto::ForwardChange {
+                    targets: Some(change.into()),
+                    keeps_copy: *keeps_copy,
+                })
+            }
             ForwardingCommand::Rebind(pairs) => {
                 let pairs = pairs.iter().map(|(from, to)| proto::Rebinding {
                     from: Some(from.into()),
@@ -156,11 +180,11 @@ impl TryFrom<proto::ForwardingCommand> for ForwardingCommand {
                     targets: targets(&team.targets, team.bound)?,
                     is_from_source: team.from_source,
                 },
-                Kind::ChangeTargets(change) => Self::ChangeTargets(TargetChange {
-                    replaces: change.replaces,
-                    added: targets(&change.added, change.added_bound)?,
-                    removed: targets(&change.removed, change.removed_bound)?,
-                }),
+                Kind::ChangeTargets(change) => Self::ChangeTargets(change.try_into()?),
+                Kind::ChangeForward(wire) => Self::ChangeForward {
+                    change: super::required(wire.targets, "targets")?,
+                    keeps_copy: wire.keeps_copy,
+                },
                 Kind::Rebind(all) => {
                     let pair =
                         |pair: proto::Rebinding| Ok((required(pair.from, "from")?, required(pair.to, "to")?));

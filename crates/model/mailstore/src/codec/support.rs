@@ -80,6 +80,8 @@ impl From<&RemoveMail> for proto::RemoveMail {
             uids: Some((&remove.uids).into()),
             originals: Some((&remove.originals).into()),
             is_marked_deleted: remove.is_marked_deleted,
+            may_evict: remove.may_evict,
+            remembers_marks: remove.remembers_marks,
             shown_in: remove.self_service.mailbox.as_ref().map(ToString::to_string),
             purge: remove.self_service.purge,
         }
@@ -99,6 +101,8 @@ impl TryFrom<proto::RemoveMail> for RemoveMail {
             uids: required(wire.uids, "uids")?,
             originals: required(wire.originals, "originals")?,
             is_marked_deleted: wire.is_marked_deleted,
+            may_evict: wire.may_evict,
+            remembers_marks: wire.remembers_marks,
             self_service: SelfServicePolicy {
                 mailbox: wire.shown_in.as_deref().map(name).transpose()?,
                 purge: wire.purge,

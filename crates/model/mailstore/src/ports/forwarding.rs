@@ -46,6 +46,14 @@ port! {
         /// As [`team_change`](Self::team_change).
         async fn forward_set(&self, account: &AccountSelector, forward: Forward) -> Result<(), StoreError>;
 
+        /// Adds and removes targets of an account's forward, and leaves the others as they are.
+        ///
+        /// # Errors
+        /// As [`team_change`](Self::team_change).
+        async fn forward_change(
+            &self, account: &AccountSelector, change: TargetChange, keeps_copy: Option<bool>
+        ) -> Result<(), StoreError>;
+
         /// Replaces or removes the vacation reply of an account. The caller has [checked](Vacation::checked) it.
         ///
         /// # Errors

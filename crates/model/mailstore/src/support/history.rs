@@ -134,6 +134,10 @@ impl HistoryItem {
         uids
     }
 
+    fn client(&self) -> Option<&str> {
+        Some(&self.actor.as_ref()?.address)
+    }
+
     /// Names the first of these UIDs.
     pub fn set_uids(&mut self, uids: &UidSet) {
         let ranges = uids.ranges().take(UID_RANGES_MAX);
@@ -194,6 +198,15 @@ impl HistoryItem {
     }
 }
 
+/// Which failed login gives way to a new one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TallyEviction {
+    /// The oldest, as below feature level 14.
+    Oldest,
+    /// The rarest from an address without a successful login, so that guesses do not hide a device with an outdated password.
+    Strangers,
+}
+
 /// The counts of an account's logins and refusals, which have no log entries of their own.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Tallies {
@@ -204,8 +217,8 @@ pub struct Tallies {
 }
 
 impl Tallies {
-    /// Adds occurrences, and returns whether they are of a new sort. That may drop the oldest item of the same kind.
-    pub fn add(&mut self, new: &HistoryItem) -> bool {
+    /// Adds occurrences, and returns whether they are of a new sort. That may drop an older item of the same kind.
+    pub fn add(&mut self, new: &HistoryItem, eviction: TallyEviction) -> bool {
         let known = self.items.iter_mut().find(|item| item.is_like(new));
         let is_new = known.is_none();
         match known {
@@ -218,14 +231,57 @@ impl Tallies {
         }
         self.items.sort_by_key(|item| Reverse(item.until));
         let capacity = if new.kind() == HistoryKind::Login { 32 } else { 16 };
-        let mut of_kind = self
-            .items
-            .iter()
-            .enumerate()
-            .filter(|(_, item)| item.kind == new.kind);
-        if let Some((surplus, _)) = of_kind.nth(capacity) {
+        if let Some(surplus) = self.surplus(new.kind(), capacity, eviction) {
             self.dropped = self.dropped.max(self.items.remove(surplus).until);
         }
         is_new
+    }
+
+    /// Returns the position of the item to drop, if there are too many of a kind.
+    fn surplus(&self, kind: HistoryKind, capacity: usize, eviction: TallyEviction) -> Option<usize> {
+        let of_kind = |kind| {
+            self.items
+                .iter()
+                .enumerate()
+                .filter(move |(_, item)| item.kind() == kind)
+        };
+        let (oldest, _) = of_kind(kind).nth(capacity)?;
+        if eviction == TallyEviction::Oldest || kind != HistoryKind::LoginFailed {
+            return Some(oldest);
+        }
+        let is_familiar = |item: &HistoryItem| {
+            of_kind(HistoryKind::Login).any(|(_, login)| login.client() == item.client())
+        };
+        let older_half = of_kind(kind).skip(capacity / 2);
+        older_half
+            .min_by_key(|(_, item)| (is_familiar(item), item.count, item.until))
+            .map(|(position, _)| position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guesses_do_not_hide_the_failure_of_a_known_device() {
+        let item = |kind: HistoryKind, client: u64| HistoryItem {
+            until: client,
+            actor: Some(Actor {
+                address: format!("192.0.2.{client}"),
+                ..Actor::default()
+            }),
+            ..kind.into()
+        };
+        for (eviction, stays) in [(TallyEviction::Oldest, false), (TallyEviction::Strangers, true)] {
+            let mut tallies = Tallies::default();
+            tallies.add(&item(HistoryKind::Login, 1), eviction);
+            for client in 1..=100 {
+                tallies.add(&item(HistoryKind::LoginFailed, client), eviction);
+            }
+            assert_eq!(tallies.items.contains(&item(HistoryKind::LoginFailed, 1)), stays);
+            assert_eq!(tallies.items[0], item(HistoryKind::LoginFailed, 100));
+            assert_eq!(tallies.items.len(), 17);
+        }
     }
 }

@@ -30,8 +30,20 @@ pub struct RemoveMail {
     pub originals: UidSet,
     /// Whether messages without `\Deleted` are skipped.
     pub is_marked_deleted: bool,
+    /// Whether it may evict older deleted mail after all.
+    pub may_evict: bool,
+    /// Whether an undo sets `\Deleted` again, as from feature level 14 on.
+    pub remembers_marks: bool,
     /// What the owner may do with deleted mail.
     pub self_service: SelfServicePolicy,
+}
+
+impl RemoveMail {
+    /// Returns whether its messages are deleted already, so that it only keeps an undelete from restoring them.
+    #[must_use]
+    pub fn withholds(&self) -> bool {
+        self.mailbox == MailboxId::DELETED
+    }
 }
 
 /// Checks the name of a removal.
@@ -81,6 +93,8 @@ impl RemovalRequest {
                 "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
                  that is marked as deleted",
             )
+        } else if spans_accounts && self.may_evict {
+            Err("older deleted mail can be evicted only in one account at a time")
         } else if spans_accounts && !selection.is_narrow() {
             Err(
                 "the selection is too wide for several accounts: give a start time with a Message-ID, sender or subject, \
@@ -105,6 +119,12 @@ impl MailSelection {
         self.is_duplicate
             || self.is_marked_deleted
             || matches!(self.special_use(), Some(SpecialUse::TRASH | SpecialUse::JUNK))
+    }
+
+    /// Returns whether it names messages wherever they are, and so also those that their owner has deleted.
+    #[must_use]
+    pub fn covers_deleted(&self) -> bool {
+        self.has_header() && self.mailbox.is_none() && !self.is_clutter()
     }
 
     /// Returns whether it looks into a mailbox.

@@ -63,7 +63,7 @@ samples! {
     default: bool, QuotaChange, RulesChange, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
         AccountExtras, Option<Duration>, Option<SessionId>, Option<GroupId>, Option<&str>, Option<ScriptName>,
         Option<MailboxId>, Option<ClusterId>, Option<u32>, Option<u64>, Option<Address>, Option<Vacation>,
-        Targets, TargetChange, HistoryQuery, Option<SecretChange>, String;
+        Option<bool>, Targets, TargetChange, HistoryQuery, Option<SecretChange>, String;
     _at:
     Address = Address::parse(&format!("anna@{_at}")).expect("an address");
     DomainName = DomainName::parse(_at).expect("a domain");

@@ -20,7 +20,10 @@ impl Inbound {
         let needs_smarthost = match command {
             ForwardingCommand::Rebind(_) | ForwardingCommand::MarkAsTarget => false,
             ForwardingCommand::SetForward(forward) if forward.targets.is_empty() => false,
-            ForwardingCommand::SetForward(_) if !self.allows_forwards() => {
+            ForwardingCommand::ChangeForward { change, .. } if change.added.is_empty() => false,
+            ForwardingCommand::SetForward(_) | ForwardingCommand::ChangeForward { .. }
+                if !self.allows_forwards() =>
+            {
                 return Err(ForwardingError::SwitchedOff.into());
             }
             _ if self.outbox.has_smarthost() => false,
@@ -35,7 +38,9 @@ impl Inbound {
                 targets,
                 is_from_source,
             } => creates.is_some() && !is_from_source && self.has_external(targets).await?,
-            ForwardingCommand::ChangeTargets(change) => self.has_external(&change.added).await?,
+            ForwardingCommand::ChangeTargets(change) | ForwardingCommand::ChangeForward { change, .. } => {
+                self.has_external(&change.added).await?
+            }
         };
         match needs_smarthost {
             true => Err(ForwardingError::NoSmarthost.into()),

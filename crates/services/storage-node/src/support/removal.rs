@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use account_store::{MailEvent, Proposal, tables};
+use mailstore::account::QuotaUsage;
 use mailstore::command::{Command, MessageCommand, Subject};
 use mailstore::flags::{FlagBits, FlagOperation};
 use mailstore::mailbox::Mailbox;
@@ -12,6 +13,7 @@ use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
 use mailstore::{AccountId, Rejection, Reply, StoreError, UidSet};
 use mailstore_engine::read;
 use search::{Selected, SelectedMail};
+use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -54,38 +56,75 @@ impl<'a> Remover<'a> {
     /// A removal reports all that its ID has removed from the account, so that a retry gives the same number.
     pub(super) async fn run(&self) -> Result<RemovalStep, StoreError> {
         let Some(expected) = self.request.expected else {
-            let found = self.search().await?;
-            let failure = self
-                .obstacle(&found)
-                .await?
-                .map(str::to_owned)
-                .or(unreadable(&found));
-            return Ok(RemovalStep {
-                is_count: true,
-                messages: found.usage.messages,
-                failure,
-                ..RemovalStep::default()
-            });
+            return self.count().await;
         };
-        let (failure, id) = (self.remove_all(expected).await?, self.request.id.clone());
+        let failure = self.remove_all(expected).await?;
+        let id = self.request.id.clone();
         let removal = self
             .node
             .store
             .read_account(self.account, move |rows| Ok(read::removal(rows, &id)?));
+        let removal = removal.await?.unwrap_or_default();
         Ok(RemovalStep {
-            messages: removal.await?.map_or(0, |removal| removal.uids.len()),
+            messages: removal.uids.len(),
+            withheld: removal.withheld.len(),
             failure,
             ..RemovalStep::default()
         })
     }
 
+    async fn count(&self) -> Result<RemovalStep, StoreError> {
+        let found = self.search().await?;
+        let obstacle = self.obstacle(&found).await?;
+        let evicted = if self.may_evict() {
+            self.surplus(&found).await?
+        } else {
+            QuotaUsage::default()
+        };
+        Ok(RemovalStep {
+            is_count: true,
+            messages: found.usage.messages,
+            withheld: found.deleted.as_ref().map_or(0, |(_, uids)| uids.len()),
+            evicted_bytes: evicted.storage_bytes,
+            evicted_messages: evicted.messages,
+            matches: self.node.search.preview(self.account, &found).await?,
+            failure: obstacle.map(str::to_owned).or(unreadable(&found)),
+            ..RemovalStep::default()
+        })
+    }
+
+    fn is_finalized(&self) -> bool {
+        self.node.store.feature_level() >= FeatureLevel::CONSOLE
+    }
+
+    fn may_evict(&self) -> bool {
+        self.request.may_evict && self.is_finalized()
+    }
+
     async fn search(&self) -> Result<SelectedMail, StoreError> {
-        self.node.search.select(self.account, &self.selection).await
+        let mut found = self.node.search.select(self.account, &self.selection).await?;
+        found
+            .deleted
+            .take_if(|(_, uids)| uids.is_empty() || !self.is_finalized());
+        Ok(found)
+    }
+
+    /// Returns how much deleted mail the removal would evict.
+    async fn surplus(&self, found: &SelectedMail) -> Result<QuotaUsage, StoreError> {
+        let usage = found.usage;
+        if usage.messages == 0 {
+            return Ok(QuotaUsage::default());
+        }
+        self.node
+            .store
+            .read_account(self.account, move |rows| Ok(read::deleted_surplus(rows, usage)?))
+            .await
     }
 
     /// Returns why the account has to be skipped.
     async fn obstacle(&self, found: &SelectedMail) -> Result<Option<&'static str>, StoreError> {
-        let (usage, now) = (found.usage, self.node.store.steady_now());
+        let lacks_room = !self.may_evict() && self.surplus(found).await? != QuotaUsage::default();
+        let now = self.node.store.steady_now();
         self.node
             .store
             .read_account(self.account, move |rows| {
@@ -94,8 +133,8 @@ impl<'a> Remover<'a> {
                     Some("a backend has its mail")
                 } else if account.is_being_restored() {
                     Some("it is being restored")
-                } else if usage.messages > 0 && !read::deleted_has_room(rows, usage)? {
-                    Some("its deleted mail has no room; raise its quota, or select less")
+                } else if lacks_room {
+                    Some("its deleted mail has no room; select less, or allow eviction in this account")
                 } else {
                     None
                 })
@@ -107,13 +146,16 @@ impl<'a> Remover<'a> {
     async fn remove_all(&self, mut allowed: u64) -> Result<Option<String>, StoreError> {
         for _ in 0..SEARCHES_MAX {
             let found = self.search().await?;
-            if found.usage.messages == 0 {
+            if found.usage.messages == 0 && found.deleted.is_none() {
                 return Ok(unreadable(&found));
             }
             let surplus =
                 (found.usage.messages > allowed).then_some("more messages match than were expected");
             if let Some(obstacle) = self.obstacle(&found).await?.or(surplus) {
                 return Ok(Some(obstacle.to_owned()));
+            }
+            if let Some((deleted, uids)) = found.deleted {
+                self.commit(self.command(&deleted, uids, UidSet::new())).await?;
             }
             for (mailbox, messages) in &found.mailboxes {
                 for some in messages.chunks(ENTRY_MESSAGES) {
@@ -146,22 +188,9 @@ impl<'a> Remover<'a> {
             };
             self.commit(Command::Message(store)).await?;
         }
-        let remove = RemoveMail {
-            id: self.request.id.clone(),
-            rank: self.by.rank,
-            is_hidden: !self.selection.is_duplicate
-                && (self.selection.has_header() || !self.selection.is_clutter()),
-            mailbox: mailbox.id,
-            uid_validity: mailbox.uid_validity,
-            uids: messages.iter().map(|message| message.uid).collect(),
-            originals: originals().map(|(uid, _)| uid).collect(),
-            is_marked_deleted: self.selection.is_marked_deleted,
-            self_service: self.self_service.clone(),
-        };
-        let Reply::Expunged(gone) = self
-            .commit(Command::Undelete(UndeleteCommand::Remove(Box::new(remove))))
-            .await?
-        else {
+        let uids = messages.iter().map(|message| message.uid).collect();
+        let remove = self.command(mailbox, uids, originals().map(|(uid, _)| uid).collect());
+        let Reply::Expunged(gone) = self.commit(remove).await? else {
             return Err(StoreError::Internal("unexpected reply to a removal".to_owned()));
         };
         let count = gone.uids.len();
@@ -173,6 +202,24 @@ impl<'a> Remover<'a> {
         }
         .log(self.account);
         Ok(count)
+    }
+
+    fn command(&self, mailbox: &Mailbox, uids: UidSet, originals: UidSet) -> Command {
+        let remove = RemoveMail {
+            id: self.request.id.clone(),
+            rank: self.by.rank,
+            is_hidden: !self.selection.is_duplicate
+                && (self.selection.has_header() || !self.selection.is_clutter()),
+            mailbox: mailbox.id,
+            uid_validity: mailbox.uid_validity,
+            uids,
+            originals,
+            may_evict: self.may_evict(),
+            remembers_marks: self.is_finalized(),
+            is_marked_deleted: self.selection.is_marked_deleted,
+            self_service: self.self_service.clone(),
+        };
+        Command::Undelete(UndeleteCommand::Remove(Box::new(remove)))
     }
 
     async fn commit(&self, command: Command) -> Result<Reply, StoreError> {

@@ -121,6 +121,32 @@ async fn later_holder_of_an_address_joins_only_when_included() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn change_of_a_forward_leaves_a_former_target_inactive() {
+    let mut office = Office::new().await;
+    office.join(KIM).await;
+    forward(&office, ANNA, &[KIM], true).await.expect("a forward");
+    office.leave(KIM, Some(Duration::ZERO)).await;
+    office.join(KIM).await;
+    let change = async |office: &Office, added: &[&str], removed: &[&str]| {
+        let change = TargetChange {
+            replaces: false,
+            added: targets(added),
+            removed: targets(removed),
+        };
+        office
+            .router
+            .forward_change(&by_address(ANNA), change, None)
+            .await
+            .expect("changed");
+    };
+    change(&office, &[BEN], &[]).await;
+    office.send("A", &[ANNA]).await;
+    assert_eq!(office.stored(&[ANNA, BEN, KIM]).await, [1, 1, 0]);
+    change(&office, &[], &[KIM]).await;
+    assert_eq!(office.listed(ANNA).await, [BEN, "", ""]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn member_is_followed_through_a_rename_with_their_detail() {
     let mut office = Office::new().await;
     let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");

@@ -52,6 +52,7 @@ async fn remove(router: &AccountRouter, account: AccountSelector) -> Result<(), 
         ..MailSelection::default()
     };
     let request = RemovalRequest {
+        may_evict: false,
         selection: Some(selection),
         expected: Some(u64::MAX),
         id: REMOVAL.to_owned(),

@@ -79,6 +79,17 @@ impl ForwardingAdministration for Recorder {
         Ok(())
     }
 
+    async fn forward_change(
+        &self,
+        account: &AccountSelector,
+        change: TargetChange,
+        keeps_copy: Option<bool>,
+    ) -> Result<(), StoreError> {
+        self.record(format!("change {account:?} {change:?} {keeps_copy:?}"))
+            .await;
+        Ok(())
+    }
+
     async fn vacation_set(
         &self,
         account: &AccountSelector,
@@ -109,6 +120,13 @@ async fn forwarding_calls_round_trip() {
     };
     assert_eq!(client.team_change(&demo(), change.clone()).await, Ok(()));
     served.assert_called(&format!("change {DEMO} {change:?}")).await;
+    assert_eq!(
+        client.forward_change(&demo(), change.clone(), Some(false)).await,
+        Ok(())
+    );
+    served
+        .assert_called(&format!("change {DEMO} {change:?} Some(false)"))
+        .await;
     assert_eq!(
         client.team_remove(&demo()).await,
         Err(ForwardingError::NotTeam.into())

@@ -189,6 +189,7 @@ pub(super) fn deleted() -> DeletedMail {
         messages: 1,
     };
     let message = |mailbox| DeletedMessage {
+        uid: mailstore::Uid::new(7),
         mailbox,
         deleted: Timestamp(7),
         size: 8,

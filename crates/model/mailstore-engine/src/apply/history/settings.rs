@@ -8,7 +8,8 @@ use mailstore::login::{LoginChange, ProtocolSwitch};
 use mailstore::name::MailboxName;
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore::support::{
-    HistoryItem as Item, HistoryKind as Kind, IDENTITIES_ENTRY, SupportCommand, clipped, passes_mail_on,
+    HistoryItem as Item, HistoryKind as Kind, IDENTITIES_ENTRY, Inventory, SupportCommand, clipped,
+    passes_mail_on,
 };
 use mailstore::undelete::UndeleteCommand;
 use mailstore::urlauth::AccessKeyChange;
@@ -26,6 +27,13 @@ pub(super) fn describe(work: &Workspace<'_>, command: &Command) -> Option<Item> 
         }
         _ => None,
     }
+}
+
+/// Returns an item for each thing that securing has disabled, so that the owner can put back what was theirs.
+pub(super) fn describe_disabled(disabled: &Inventory) -> impl Iterator<Item = Item> {
+    disabled
+        .descriptions()
+        .map(|thing| item(Kind::Secured, &format!("disabled {thing}")))
 }
 
 fn item(kind: Kind, detail: &str) -> Item {
@@ -92,6 +100,19 @@ fn of_forwarding(command: &ForwardingCommand) -> Option<Item> {
         ForwardingCommand::SetForward(forward) => {
             let targets = Vec::from_iter(forward.targets.iter().map(|target| target.address.as_str()));
             item(Kind::Forward, &format!("to {}", targets.join(", ")))
+        }
+        ForwardingCommand::ChangeForward { change, keeps_copy } => {
+            let added = change.added.iter().map(|target| format!("to {}", target.address));
+            let removed = change
+                .removed
+                .iter()
+                .map(|target| format!("no longer to {}", target.address));
+            let copy =
+                keeps_copy.map(|keeps| if keeps { "with a copy" } else { "without a copy" }.to_owned());
+            item(
+                Kind::Forward,
+                &Vec::from_iter(added.chain(removed).chain(copy)).join(", "),
+            )
         }
         ForwardingCommand::SetVacation(reply) => vacation(reply.is_some()),
         ForwardingCommand::SwapVacation(swap) => vacation(swap.new.enabled.is_some()),

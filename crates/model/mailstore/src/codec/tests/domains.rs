@@ -189,6 +189,14 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
                 is_from_source
             }
         ),
+        (any::<Option<bool>>(), targets(), targets()).prop_map(|(keeps_copy, added, removed)| {
+            let change = TargetChange {
+                replaces: false,
+                added,
+                removed,
+            };
+            ForwardingCommand::ChangeForward { change, keeps_copy }
+        }),
         (any::<bool>(), targets(), targets()).prop_map(|(replaces, added, removed)| {
             ForwardingCommand::ChangeTargets(TargetChange {
                 replaces,

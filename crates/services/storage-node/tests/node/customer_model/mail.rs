@@ -392,6 +392,7 @@ impl Model<'_> {
 async fn submit_as(site: &Site, session: &mut Session, sender: &str) -> Result<bool, StoreError> {
     let recipient = format!("{}@example.net", site.smarthost.taken().len());
     let submission = Submission {
+        label: None,
         content: session.upload(b"Subject: one\r\n\r\n").await?,
         sender: sender.to_owned(),
         authors: vec![sender.to_owned()],

@@ -92,6 +92,7 @@ impl Model {
             ..MailSelection::default()
         };
         let removal = RemovalRequest {
+            may_evict: false,
             selection: Some(selection),
             expected: Some(1000),
             id: "ticket".to_owned(),

@@ -27,6 +27,7 @@ async fn remove(
     expected: Option<u64>,
 ) -> Result<(u64, Vec<String>), StoreError> {
     let request = RemovalRequest {
+        may_evict: false,
         selection: Some(selection),
         expected,
         id: "ticket".to_owned(),
@@ -236,4 +237,79 @@ async fn undelete_returns_what_was_lost_once() {
     );
     assert_eq!(anna.ok("LIST \"\" Clients*").await.len(), 3);
     assert_eq!(stored(&site).await, [5, 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn phishing_that_was_deleted_first_stays_away_until_an_undo() {
+    let (site, mut anna) = site(1, 1).await;
+    deliver(&site, 1, &["Verify your account", "Lunch"]).await;
+    run(&mut anna, r"SELECT INBOX; STORE 1:2 FLAGS \Deleted; EXPUNGE").await;
+    assert_eq!(remove(&site.router, phishing(), Some(1)).await, Ok((1, vec![])));
+    assert_eq!(undelete(&site, DeletedQuery::default()).await, 1);
+    assert_eq!(undo(&site).await, (1, 0));
+    assert_eq!(stored(&site).await, [1, 2], "what Anna had deleted stays deleted");
+    assert_eq!(undelete(&site, DeletedQuery::default()).await, 1);
+}
+
+async fn last_step_for_anna(site: &Site, selection: MailSelection, expected: Option<u64>) -> RemovalStep {
+    let request = RemovalRequest {
+        selection: Some(selection),
+        expected,
+        id: "ticket".to_owned(),
+        may_evict: true,
+    };
+    let steps = site
+        .router
+        .mail_remove(&AccountScope::Account(by_address(ANNA)), request)
+        .await;
+    let mut steps: Vec<_> = steps.expect("a walk").try_collect().await.expect("all steps");
+    steps.pop().expect("a step")
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_previews_the_matches_and_the_eviction() {
+    let (site, mut anna) = site(1, 1).await;
+    site.router
+        .account_set_limits(&by_address(ANNA), messages_at_most(3).into())
+        .await
+        .expect("set");
+    deliver(&site, 1, &["Lunch", "Tea"]).await;
+    run(&mut anna, r"SELECT INBOX; STORE 1:2 FLAGS \Deleted; EXPUNGE").await;
+    let subjects = ["Verify your account", "Verify nothing: a warning"];
+    deliver(&site, 3, &subjects).await;
+    let count = last_step_for_anna(&site, phishing(), None).await;
+    assert_eq!(
+        Vec::from_iter(count.matches.iter().map(|found| &found.subject)),
+        subjects
+    );
+    assert_eq!((count.evicted_messages, count.failure), (1, None));
+    assert_eq!(last_step_for_anna(&site, phishing(), Some(2)).await.messages, 2);
+    assert_eq!(undelete(&site, DeletedQuery::default()).await, 1);
+    assert_eq!(undo(&site).await, (2, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_brings_back_the_flags() {
+    let marked = MailSelection {
+        is_marked_deleted: true,
+        ..MailSelection::default()
+    };
+    let inbox = MailSelection {
+        mailbox: Some("INBOX".to_owned()),
+        ..MailSelection::default()
+    };
+    for selection in [marked, inbox, phishing()] {
+        let (site, mut anna) = site(1, 1).await;
+        deliver(&site, 1, &["Verify this", "Verify that"]).await;
+        run(
+            &mut anna,
+            r"SELECT INBOX; STORE 1 FLAGS Work; STORE 2 FLAGS (\Deleted \Seen)",
+        )
+        .await;
+        let before = anna.flags("1:*").await;
+        assert_ne!(last_step_for_anna(&site, selection, Some(2)).await.messages, 0);
+        undo(&site).await;
+        anna.ok("SELECT INBOX").await;
+        assert_eq!(anna.flags("1:*").await, before);
+    }
 }

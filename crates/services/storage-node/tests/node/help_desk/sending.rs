@@ -27,6 +27,7 @@ async fn smtp_and_jmap_share_a_budget_that_the_site_can_raise() {
     let office = Office::with(|machine| machine.options.node.budgets.sent_recipients = 2).await;
     let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
     let submission = Submission {
+        label: None,
         content: session.upload(b"Subject: one\r\n\r\n").await.expect("uploaded"),
         sender: ANNA.to_owned(),
         authors: vec![ANNA.to_owned()],

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mailstore::ports::{Administration, SecretChange};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{Site, User, text};
 use crate::support::{DEMO, PASSWORD, by_address};
@@ -95,11 +95,11 @@ async fn repeated_and_odd_ids_are_answered_at_once_and_once() {
     ]
     .map(str::to_owned);
     let ids = Vec::from_iter(existing(&mut site.user).await.into_values().chain(odd));
-    let mut methods = Vec::from_iter(jmap::method_names());
+    let mut methods = Vec::from_iter(simulation::jmap_methods());
     methods.sort_by_key(|method| method.ends_with("/set"));
     for method in methods {
         for id in &ids {
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             let response = site.user.call(method, arguments(method, id)).await;
             let listed = ["list", "notFound", "notParsable", "destroyed"]
                 .iter()
@@ -129,7 +129,7 @@ async fn revoked_password_runs_no_method() {
         .await
         .expect("changed");
     sleep(Duration::from_secs(1)).await;
-    for method in jmap::method_names() {
+    for method in simulation::jmap_methods() {
         let request = json!({ "using": [], "methodCalls": [[method, { "accountId": account }, "0"]] });
         let status = site
             .user
@@ -145,7 +145,7 @@ async fn outage_ends_each_method_in_time_and_is_never_taken_for_absence() {
     let mut site = Site::new(1).await;
     let ids = existing(&mut site.user).await;
     let node = site.world.names()[0].clone();
-    let methods = Vec::from_iter(jmap::method_names().filter(|method| !LOCAL.contains(method)));
+    let methods = Vec::from_iter(simulation::jmap_methods().filter(|method| !LOCAL.contains(method)));
     // An account runs eight requests at a time.
     for batch in methods.chunks(8) {
         let mut users = Vec::new();
@@ -161,7 +161,7 @@ async fn outage_ends_each_method_in_time_and_is_never_taken_for_absence() {
                 "Email/parse" => "blobId",
                 _ => "emailId",
             };
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             let response = user.call(method, arguments(method, &ids[id])).await;
             assert!(
                 response["type"] == "serverUnavailable" && began.elapsed() < Duration::from_secs(65),

@@ -249,6 +249,7 @@ async fn a_session_from_before_a_suspension_sends_nothing() {
     let site = Site::new(1).await;
     let mut session = site.world.session(DEMO, PASSWORD).await.expect("a login");
     let submission = Submission {
+        label: None,
         content: session.upload(b"Subject: one\r\n\r\n").await.expect("stored"),
         sender: DEMO.to_owned(),
         authors: vec![DEMO.to_owned()],

@@ -38,7 +38,7 @@ impl User {
         text(&response["created"]["s"]["id"])
     }
 
-    async fn submission(&mut self, id: &str) -> Value {
+    async fn submission_record(&mut self, id: &str) -> Value {
         self.ok("EmailSubmission/get", json!({ "ids": [id] })).await["list"][0].clone()
     }
 
@@ -58,7 +58,7 @@ async fn record_follows_each_recipient_and_lasts_a_day() {
     site.smarthost.set_down(true);
     let response = site.user.offer(&["ada", "nobody"], Value::Null).await;
     let id = text(&response["created"]["s"]["id"]);
-    let queued = site.user.submission(&id).await;
+    let queued = site.user.submission_record(&id).await;
     assert_eq!(queued["deliveryStatus"]["ada@example.net"]["delivered"], "queued");
     let filter = json!({ "filter": { "emailIds": [queued["emailId"]] } });
     assert_eq!(
@@ -73,7 +73,7 @@ async fn record_follows_each_recipient_and_lasts_a_day() {
 
     site.smarthost.set_down(false);
     sleep(2 * MINUTE).await;
-    let status = site.user.submission(&id).await["deliveryStatus"].take();
+    let status = site.user.submission_record(&id).await["deliveryStatus"].take();
     assert_eq!(status["ada@example.net"]["delivered"], "unknown");
     assert_eq!(
         status["nobody@example.net"],
@@ -112,14 +112,14 @@ async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
     site.user.schedule(&["bob"], 0).await;
     sleep(239 * MINUTE).await;
     assert_eq!(site.smarthost.recipients(), ["bob@example.net"]);
-    assert_eq!(site.user.submission(&id).await["undoStatus"], "pending");
+    assert_eq!(site.user.submission_record(&id).await["undoStatus"], "pending");
     sleep(2 * MINUTE).await;
     assert_eq!(
         site.smarthost.recipients(),
         ["bob@example.net", "ada@example.net"]
     );
     assert_eq!(
-        site.user.submission(&id).await["deliveryStatus"]["busy@example.net"]["delivered"],
+        site.user.submission_record(&id).await["deliveryStatus"]["busy@example.net"]["delivered"],
         "queued"
     );
     assert_eq!(
@@ -139,7 +139,7 @@ async fn budget_is_charged_when_mail_is_due() {
     let late = site.user.schedule(&["late"], 60).await;
     site.user.schedule(&["ada", "bob"], 0).await;
     sleep(5 * MINUTE).await;
-    assert_eq!(site.user.submission(&late).await["undoStatus"], "pending");
+    assert_eq!(site.user.submission_record(&late).await["undoStatus"], "pending");
     sleep(30 * MINUTE).await;
     assert_eq!(site.smarthost.taken().len(), 3);
 }
@@ -157,7 +157,7 @@ async fn scheduled_mail_ends_with_the_right_to_send() {
         .await
         .expect("secured");
     let mut owner = User::named(&site.world, DEMO, "a new password");
-    assert_eq!(owner.submission(&stolen).await["undoStatus"], "canceled");
+    assert_eq!(owner.submission_record(&stolen).await["undoStatus"], "canceled");
     let id = owner.schedule(&["ada"], 60).await;
     let off = ProtocolSwitch {
         on: Protocols::NONE,
@@ -169,7 +169,7 @@ async fn scheduled_mail_ends_with_the_right_to_send() {
         .expect("switched");
     sleep(2 * MINUTE).await;
     assert_eq!(
-        owner.submission(&id).await["deliveryStatus"]["ada@example.net"]["delivered"],
+        owner.submission_record(&id).await["deliveryStatus"]["ada@example.net"]["delivered"],
         "no"
     );
     assert!(site.smarthost.taken().is_empty());
