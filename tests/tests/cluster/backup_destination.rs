@@ -1,6 +1,8 @@
 //! Backup destinations that are not shared, disappear or behave like real S3 services, and the flush at shutdown.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::path::Path;
 
 use cluster_tests::cluster::{Cluster, Plan};
@@ -265,4 +267,29 @@ fn backups_work_with_object_lock_a_stalled_upload_and_no_bulk_delete() {
     // A failed flush does not block shutdown.
     Imap::login(server.access()).append_to_inbox(&mail::message("Last", "text"));
     assert!(server.stop().is_some_and(|status| status.success()));
+}
+
+#[test]
+fn bucket_is_in_the_host_or_in_the_path() {
+    for (host, is_in_path) in [("{bucket}.0.0.1", false), ("127.0.0.1", true)] {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        listener.set_nonblocking(true).expect("a mode");
+        let port = listener.local_addr().expect("its address").port();
+        let scratch = Scratch::new();
+        let secret = scratch.file("secret", "any");
+        let _server = Server::start_process(
+            ServerOptions::default()
+                .set("backup", "place", "\"s3://127/mail\"")
+                .set("backup", "s3_key_id", "\"tests\"")
+                .set("backup", "s3_secret_file", &format!("{secret:?}"))
+                .set("backup", "s3_endpoint", &format!("\"http://{host}:{port}/\"")),
+        );
+        let (stream, _) = wait::until("a request", || listener.accept().ok());
+        let request = BufReader::new(stream)
+            .lines()
+            .next()
+            .expect("a request")
+            .expect("a line");
+        assert_eq!(request.contains(" /127"), is_in_path, "{request}");
+    }
 }

@@ -104,6 +104,11 @@ fn each_protocol_is_traced_through_the_storage_node() {
             assert_eq!(root.attribute("user.name").is_some(), protocol != "lmtp");
         }
     }
+    let mut roots = spans.spans.iter().filter(|span| span.parent.is_empty());
+    assert!(
+        !roots.any(|span| span.name.ends_with("/Ping")),
+        "housekeeping begins no trace"
+    );
     assert!(!spans.all.contains("hunter2"));
 }
 

@@ -153,10 +153,8 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
     };
     let bucket = |of: &DestinationSettings<'_>| {
         of.bucket().map(|(bucket, _)| {
-            format!(
-                "{}/{bucket}",
-                of.s3_endpoint.unwrap_or_default().trim_end_matches('/')
-            )
+            let service = of.s3_endpoint.unwrap_or_default().replace("{bucket}.", "");
+            format!("{}/{bucket}", service.trim_end_matches('/'))
         })
     };
     let overlaps = |other: &PathBuf| {

@@ -135,45 +135,6 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn bucket_is_in_the_host_or_in_the_path() {
-        use std::io::{BufRead, BufReader, Write};
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let port = listener.local_addr().expect("its address").port();
-        let server = tokio::task::spawn_blocking(move || {
-            Vec::from_iter(listener.incoming().flatten().take(2).map(|mut stream| {
-                let head = Vec::from_iter(
-                    BufReader::new(&stream)
-                        .lines()
-                        .map_while(std::io::Result::ok)
-                        .take_while(|line| !line.is_empty()),
-                );
-                stream
-                    .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
-                    .expect("sent");
-                head[0].clone()
-            }))
-        });
-        for host in ["{bucket}.0.0.1", "127.0.0.1"] {
-            let location = S3Location {
-                bucket: "127".to_owned(),
-                endpoint: Some(format!("http://{host}:{port}/")),
-                stall_timeout: Duration::from_secs(120),
-                ..location()
-            };
-            let found = location
-                .open()
-                .expect("a store")
-                .get_opts(&"key".into(), Default::default())
-                .await;
-            assert!(matches!(found, Err(object_store::Error::NotFound { .. })));
-        }
-        assert_eq!(
-            server.await.expect("requests"),
-            ["GET /key HTTP/1.1", "GET /127/key HTTP/1.1"]
-        );
-    }
-
     #[test]
     fn malformed_settings_are_refused_before_any_request() {
         assert!(location().open().is_ok());

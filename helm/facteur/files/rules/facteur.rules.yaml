@@ -207,6 +207,72 @@ groups:
           avg_over_time(job:facteur_commands_late:rate5m[3d])
           / (avg_over_time(job:facteur_commands_quick:rate5m[3d]) > 0)
 
+  # Error ratios of receiving, sending, reading and JMAP, each of which may fail 0.1% of its answers. A client that cannot
+  # log in asks nothing more, and IMAP's logins would hide those for sending and JMAP, so these count here too.
+  - name: facteur-paths
+    rules:
+      - record: path:facteur_answers:rate5m
+        expr: >-
+          sum by (namespace, job, path) (
+            rate(facteur_answers_total[5m])
+            or label_replace(rate(facteur_logins_total{protocol="submission", outcome=~"ok|unavailable"}[5m]), "path", "sending", "", "")
+            or label_replace(rate(facteur_logins_total{protocol="jmap", outcome=~"ok|unavailable"}[5m]), "path", "jmap", "", "")
+          )
+      - record: path:facteur_answers_failed:rate5m
+        expr: >-
+          sum by (namespace, job, path) (
+            rate(facteur_answers_total{outcome="failed"}[5m])
+            or label_replace(rate(facteur_logins_total{protocol="submission", outcome="unavailable"}[5m]), "path", "sending", "", "")
+            or label_replace(rate(facteur_logins_total{protocol="jmap", outcome="unavailable"}[5m]), "path", "jmap", "", "")
+          )
+      - record: path:facteur_answers_failed:ratio5m
+        expr: path:facteur_answers_failed:rate5m / (path:facteur_answers:rate5m > 0)
+      - record: path:facteur_answers_failed:ratio30m
+        expr: >-
+          avg_over_time(path:facteur_answers_failed:rate5m[30m])
+          / (avg_over_time(path:facteur_answers:rate5m[30m]) > 0)
+      - record: path:facteur_answers_failed:ratio1h
+        expr: >-
+          avg_over_time(path:facteur_answers_failed:rate5m[1h])
+          / (avg_over_time(path:facteur_answers:rate5m[1h]) > 0)
+      - record: path:facteur_answers_failed:ratio6h
+        expr: >-
+          avg_over_time(path:facteur_answers_failed:rate5m[6h])
+          / (avg_over_time(path:facteur_answers:rate5m[6h]) > 0)
+      - record: path:facteur_answers_failed:ratio3d
+        expr: >-
+          avg_over_time(path:facteur_answers_failed:rate5m[3d])
+          / (avg_over_time(path:facteur_answers:rate5m[3d]) > 0)
+      # The burn rates are those of facteur-budgets.
+      - alert: PathErrorBurn
+        expr: >-
+          (
+            (path:facteur_answers_failed:ratio1h > 14.4 * 0.001 and path:facteur_answers_failed:ratio5m > 14.4 * 0.001)
+            or
+            (path:facteur_answers_failed:ratio6h > 6 * 0.001 and path:facteur_answers_failed:ratio30m > 6 * 0.001)
+          )
+          and sum_over_time(path:facteur_answers_failed:rate5m[1h:1m]) * 60 > 10
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the answers for {{ $labels.path }} are server errors"
+          description: >-
+            The 30-day error budget of {{ $labels.job }} for {{ $labels.path }} will be exhausted within days.
+          runbook_url: docs/runbooks/PathErrorBurn.md
+      - alert: PathErrorBurn
+        expr: >-
+          (path:facteur_answers_failed:ratio3d > 0.001 and path:facteur_answers_failed:ratio6h > 0.001)
+          and sum_over_time(path:facteur_answers_failed:rate5m[6h:5m]) * 300 > 10
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the answers for {{ $labels.path }} were server errors in three days"
+          description: >-
+            At this rate, {{ $labels.job }} will miss its 30-day objective of 99.9% for {{ $labels.path }}.
+          runbook_url: docs/runbooks/PathErrorBurn.md
+
   # Multi-window burn rate alerts on 30-day error budgets: 0.1% of logins may fail and 1% of interactive commands may be
   # slow. `critical` fires if a budget would be exhausted in two days (burn rate 14.4) or five (6), `warning` at a burn
   # rate above 1. The short window resolves the alert promptly, and a minimum count ignores isolated errors.
@@ -848,6 +914,17 @@ groups:
           description: >-
             Automatic renewal is overdue. Find the cause, or renew the certificate manually.
           runbook_url: docs/runbooks/CertificateExpires.md
+      - alert: CertificateRejected
+        expr: sum by (namespace, job, instance, pod) (increase(facteur_certificates_rejected_total[3m])) > 5
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} and a peer reject each other's certificates"
+          description: >-
+            Handshakes of {{ $labels.instance }} {{ $labels.pod }} within the cluster keep failing. Open connections
+            still work, so each restart makes it worse. `facteur doctor` names the peer and the cause.
+          runbook_url: docs/runbooks/CertificateRejected.md
       # The wait lets an operator finish an edit.
       - alert: RestartBlocked
         expr: facteur_restart_blocked == 1

@@ -293,3 +293,22 @@ fn printed_rotation_steps_work_as_typed() {
         expect(&ended, 0, "now holds only the new");
     }
 }
+
+#[test]
+fn renewal_replaces_the_certificates_that_are_due() {
+    let deployment = Deployment::new();
+    let run = |line: &str| {
+        shell(
+            &deployment.made(""),
+            &format!("facteur pki {line} --directory tls"),
+        )
+    };
+    expect(&run("renew"), 0, "kept storage-node-2");
+    expect(&run("replace authority prepare"), 0, "");
+    expect(&run("replace authority activate"), 0, "facteur pki renew");
+    let renewal = run("renew");
+    for name in ["storage-node-1", "storage-node-2", "storage-node-3"] {
+        expect(&renewal, 0, &format!("renewed {name}"));
+    }
+    expect(&run("renew"), 0, "kept storage-node-2");
+}

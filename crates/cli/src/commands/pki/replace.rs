@@ -36,7 +36,7 @@ fn authority(directory: &Path, step: RotationStep) -> Result<String, Failure> {
         ),
         RotationStep::Activate => format!(
             "The new CA now issues certificates; {file} still holds both.\nReissue every certificate \
-             (`facteur pki issue`, `facteur pki secret`) and copy it to its process.\nA process that has \
+             (`facteur pki renew`, `facteur pki secret`) and copy it to its process.\nA process that has \
              ca.key reissues its own automatically.\nThen run: facteur pki replace authority retire {option}\n"
         ),
         RotationStep::Retire => format!(

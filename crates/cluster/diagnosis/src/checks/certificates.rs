@@ -35,12 +35,20 @@ pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
     {
         return Vec::new();
     }
+    let advice = "The process at that address cannot serve. Give both sides a valid certificate, and a `ca.pem` with the CAs \
+        of both; with the chart, that is `tls.trustBundle`. Then check again.";
     let problems = cluster.running().filter_map(|process| {
-let text = format!("a certificate is rejected between {} and {}", Process::from(process).name, process.rejected_certificate.as_ref()?);
-let advice = "The process at that address cannot serve. Give both sides a valid certificate, and a `ca.pem` with the CAs of both; \
-            with the chart, that is `tls.trustBundle`. Then check again.";
-Some(Problem::new(Check::Certificates, &text, Fix::new(advice, "facteur doctor")))
-});
+        let peer = process.rejected_certificate.as_ref()?;
+        let text = format!(
+            "a certificate is rejected between {} and {peer}",
+            Process::from(process).name
+        );
+        Some(Problem::new(
+            Check::Certificates,
+            &text,
+            Fix::new(advice, "facteur doctor"),
+        ))
+    });
     problems.collect()
 }
 

@@ -1,0 +1,32 @@
+//! What the doctor says when processes cannot reach each other.
+
+use mailstore::ids::NodeId;
+
+use super::{after, check};
+
+#[test]
+fn lost_quorum_names_the_survivor_and_the_page() {
+    let lost = after(|state, processes| {
+        state.reports.retain(|node, _| *node == NodeId(3));
+        processes.drain(..2);
+    });
+    let problem = lost
+        .problems
+        .iter()
+        .find(|problem| problem.text.contains("no reachable leader"));
+    let advice = &problem.expect("a finding").fix.advice;
+    assert!(advice.contains("Keep the data of node-3"), "{advice}");
+    assert!(advice.contains("Something is lost"), "{advice}");
+}
+
+#[test]
+fn rejected_certificate_is_named() {
+    let rejecting = after(|_, processes| processes[0].rejected_certificate = Some("192.0.2.7".to_owned()));
+    check(
+        &rejecting,
+        &[(
+            "a certificate is rejected between node-1 and 192.0.2.7",
+            "facteur doctor",
+        )],
+    );
+}
