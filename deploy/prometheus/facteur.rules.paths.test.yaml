@@ -55,6 +55,19 @@ tests:
           - {labels: '{job="submission", path="sending"}', value: 1}
           - {labels: '{job="sasl", path="sending"}', value: 1}
 
+  - name: an outage pages although hanging requests make its answers few
+    interval: 1m
+    input_series:
+      - series: facteur_answers_total{job="facteur", path="receiving", request="lmtp", outcome="ok"}
+        values: 0+6000x60 360000x10
+      - series: facteur_answers_total{job="facteur", path="receiving", request="lmtp", outcome="failed"}
+        values: 0x60 40+40x10
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PathErrorBurn", alertstate="firing"})
+        eval_time: 68m
+        exp_samples:
+          - {labels: '{}', value: 1}
+
   - name: CertificateRejected ignores a burst
     interval: 1m
     input_series:

@@ -250,6 +250,8 @@ groups:
             (path:facteur_answers_failed:ratio1h > 14.4 * 0.001 and path:facteur_answers_failed:ratio5m > 14.4 * 0.001)
             or
             (path:facteur_answers_failed:ratio6h > 6 * 0.001 and path:facteur_answers_failed:ratio30m > 6 * 0.001)
+            or
+            path:facteur_answers_failed:ratio5m > 0.25
           )
           and sum_over_time(path:facteur_answers_failed:rate5m[1h:1m]) * 60 > 10
         for: 2m
@@ -284,6 +286,8 @@ groups:
             (job:facteur_logins_failed:ratio1h > 14.4 * 0.001 and job:facteur_logins_failed:ratio5m > 14.4 * 0.001)
             or
             (job:facteur_logins_failed:ratio6h > 6 * 0.001 and job:facteur_logins_failed:ratio30m > 6 * 0.001)
+            or
+            job:facteur_logins_failed:ratio5m > 0.25
           )
           and sum_over_time(job:facteur_logins_failed:rate5m[1h:1m]) * 60 > 10
         for: 2m

@@ -17,6 +17,7 @@ from queries import (
     rate,
     share_running,
     waits,
+    while_serving,
     with_names,
 )
 
@@ -102,11 +103,11 @@ def alerts() -> str:
 
 def tile(title: str, subject: str, share: str, runbook: str = "PathErrorBurn") -> Panel:
     """Returns the tile of an objective of 99.9%."""
-    description = f"Share of {subject} without a server error in the last five minutes. Grey: none were counted."
+    description = f"Share of {subject} without a server error in five minutes. Grey: none, or no proxy runs."
     return Panel(
         title,
         description,
-        (Query(share),),
+        (Query(while_serving(share)),),
         Look.STAT,
         Unit.SHARE,
         (0.999, 0.986),
@@ -128,7 +129,7 @@ SERVED = Row(
             "Interactive commands within 1 s",
             "Fraction of interactive commands (not FETCH, SEARCH or COPY) that completed within one second, over the "
             "last five minutes.",
-            (Query(commands_in_time("5m")),),
+            (Query(while_serving(commands_in_time("5m"))),),
             Look.STAT,
             Unit.SHARE,
             (0.99, 0.856),

@@ -43,6 +43,11 @@ def of_running_nodes(expression: str) -> str:
     return f"({expression} unless on (node) ({copied(unheard, 'peer', 'node')} or {copied(gone, 'name', 'node')}))"
 
 
+def while_serving(share: str) -> str:
+    """Hides a share while no proxy runs, because its window still holds the successes from before."""
+    return f"({share}) and on () ({live('facteur_imap_commands_waiting')})"
+
+
 def path_served(path: str) -> str:
     """Returns the share of a path's answers in the last five minutes that were no server errors."""
     return f'1 - max(path:facteur_answers_failed:ratio5m{{$cluster, path="{path}"}})'

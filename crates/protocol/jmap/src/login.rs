@@ -99,6 +99,14 @@ pub(crate) struct User {
     _open: OwnedSemaphorePermit,
 }
 
+/// Refuses a request before its login, with a span that counts it as a failed answer.
+fn unavailable(reason: &'static str) -> Problem {
+    let span = trace_context::command_span!("jmap.command", command = "request");
+    span.record("error.type", "unavailable")
+        .record("outcome", "unavailable");
+    Problem::unavailable(reason)
+}
+
 impl FromRequestParts<Arc<Service>> for User {
     type Rejection = Problem;
 
@@ -117,7 +125,7 @@ impl FromRequestParts<Arc<Service>> for User {
             )
         })?;
         match (service.parts.support)() {
-            StorageSupport::Unknown => return Err(Problem::unavailable("no storage node reached yet")),
+            StorageSupport::Unknown => return Err(unavailable("no storage node reached yet")),
             StorageSupport::None => {
                 return Err(Problem::unavailable(
                     "JMAP needs `facteur cluster finalize-upgrade`",
@@ -193,7 +201,7 @@ impl Service {
         let turn = Turn::at(&self.sessions, key);
         let asked = Instant::now();
         let cached = tokio::time::timeout(WAIT_MAX, turn.slot.lock()).await;
-        let mut cached = cached.map_err(|_| Problem::unavailable("the login takes too long"))?;
+        let mut cached = cached.map_err(|_| unavailable("the login takes too long"))?;
         cached.session.take_if(|session| session.ended.is_cancelled());
         if let Some(session) = &cached.session {
             return Ok(Arc::clone(session));

@@ -35,8 +35,8 @@ pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
     {
         return Vec::new();
     }
-    let advice = "The process at that address cannot serve. Give both sides a valid certificate, and a `ca.pem` with the CAs \
-        of both; with the chart, that is `tls.trustBundle`. Then check again.";
+    let advice = "If the process at that address is not part of this cluster, stop it. Otherwise give it a certificate from \
+        this cluster's CA. While you replace the CA, every `ca.pem`, or the chart's `tls.trustBundle`, needs both. Then check again.";
     let problems = cluster.running().filter_map(|process| {
         let peer = process.rejected_certificate.as_ref()?;
         let text = format!(

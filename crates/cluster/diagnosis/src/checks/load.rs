@@ -87,7 +87,15 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let waits = cluster
         .running()
         .flat_map(|process| process.waits.iter().map(move |waits| (process, waits)));
+    // A group without a leader explains these waits, and more capacity would not end them.
+    let state = &cluster.state;
+    let is_outage = state
+        .topology
+        .groups
+        .keys()
+        .any(|group| state.leader(*group).is_none());
     waits
+        .filter(|(_, waits)| !is_outage || waits.resource != Resource::Storage.as_str())
         .filter_map(|(process, waits)| problem(process, waits))
         .collect()
 }

@@ -30,6 +30,12 @@ impl Answers {
         let request = match (protocol, command) {
             // `facteur_logins` has these.
             (_, "login" | "authenticate" | "auth" | "pass") => return,
+            // These succeed without storage, so clients that reconnect would hide an outage.
+            (_, "capability" | "capa" | "id" | "starttls" | "stls" | "lhlo" | "logout")
+                if outcome == "ok" =>
+            {
+                return;
+            }
             ("lookup", map) => map,
             ("jmap", "EmailSubmission/set") => "submission",
             _ => protocol,
