@@ -2,6 +2,9 @@
 
 mod salvaged;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -178,6 +181,14 @@ async fn find(
     service.queue_list(queued.account.as_ref(), queued.filter()).await
 }
 
+/// Returns whether a message waits for the time that its sender has chosen. Other mail is due as soon as it is queued.
+fn is_scheduled(queued: &QueuedMail, now: SystemTime) -> bool {
+    queued.attempts == 0
+        && queued.last_result.is_none()
+        && queued.due > queued.created
+        && SystemTime::UNIX_EPOCH + Duration::from_millis(queued.due.0) > now
+}
+
 fn row(queued: QueuedView) -> [String; 8] {
     [
         queued.address,
@@ -243,6 +254,13 @@ async fn change(
     (service, console): (&dyn Administration, &mut Console<'_>),
 ) -> Result<(), CliError> {
     let found = find(queued, service).await?;
+    let scheduled = AtomicUsize::new(0);
+    let now = host::now();
+    let found = found.filter(|queued| {
+        let stays = matches!((change, queued), (Change::Retry, Ok(queued)) if is_scheduled(queued, now));
+        scheduled.fetch_add(usize::from(stays), Ordering::Relaxed);
+        std::future::ready(!stays)
+    });
     let changes = found.map(|queued| async move { change.make(queued?, service).await });
     let mut changes = changes.buffer_unordered(CONCURRENT_CHANGES);
     let (mut count, mut outcome) = (0, Ok(()));
@@ -252,7 +270,14 @@ async fn change(
             Err(error) => outcome = Err(error),
         }
     }
-    if count == 0 && queued.number.is_some() {
+    let scheduled = scheduled.load(Ordering::Relaxed);
+    if scheduled > 0 {
+        writeln!(
+            console.errors,
+            "Skipped {}: scheduled mail is never sent early.",
+            counted(scheduled, "message")
+        )?;
+    } else if count == 0 && queued.number.is_some() {
         outcome = outcome.and(Err(Rejection::NoSuchMessage.into()));
     }
     if count > 0 || outcome.is_ok() {

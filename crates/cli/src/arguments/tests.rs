@@ -13,7 +13,7 @@ use super::*;
 const COMMANDS: &str = "\
 serve
 config: check show sample reference
-pki: init issue replace secret
+pki: init issue renew replace secret
 sieve: test check list get put* activate deactivate delete*
 identity: test
 webhook: test

@@ -38,7 +38,7 @@ pub(crate) struct DeletedFilter {
     /// Only the message with this `uid`.
     #[schema(minimum = 1)]
     #[param(minimum = 1)]
-    uid: Option<u32>,
+    uid: Option<u64>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -98,7 +98,12 @@ impl DeletedFilter {
             includes_old_drafts: self.old_drafts.unwrap_or_default(),
             uid: self
                 .uid
-                .map(|uid| Uid::new(uid).ok_or_else(|| Problem::invalid("`uid` is 0")))
+                .map(|uid| {
+                    u32::try_from(uid)
+                        .ok()
+                        .and_then(Uid::new)
+                        .ok_or_else(|| Problem::invalid("`uid` is out of range"))
+                })
                 .transpose()?,
         })
     }

@@ -1,5 +1,5 @@
-//! Some webmail destroys a draft in one call, and creates its successor in the next. The two run as one, so that a refused creation
-//! loses no draft.
+//! Some webmail destroys a draft in one call, and creates its successor in a neighbouring one. The two run as one, so that a
+//! refused creation loses no draft.
 
 use serde_json::Value;
 
@@ -9,31 +9,37 @@ const METHOD: &str = "Email/set";
 
 type MethodCall = (String, Arguments, String);
 
-/// Returns whether one call only destroys one Email, and the next only creates one.
+/// Returns whether one of the calls only destroys one Email, and the other only creates one.
 pub(crate) fn is_pair((name, first, _): &MethodCall, (next_name, second, _): &MethodCall) -> bool {
     [name, next_name] == [METHOD; 2]
         && [first.len(), second.len()] == [2; 2]
         && first
             .get("accountId")
             .is_some_and(|account| second.get("accountId") == Some(account))
-        && first
-            .get("destroy")
-            .and_then(Value::as_array)
-            .is_some_and(|ids| ids.len() == 1)
-        && second
-            .get("create")
-            .and_then(Value::as_object)
-            .is_some_and(|new| new.len() == 1)
+        && (replaces(first, second) || replaces(second, first))
 }
 
-/// Takes the response to the creation out of that to both calls. An error applies to each.
-pub(crate) fn split_off_creation(both: &mut Value) -> Value {
-    let mut creation = both.clone();
+fn replaces(creation: &Arguments, destruction: &Arguments) -> bool {
+    let created = creation.get("create").and_then(Value::as_object);
+    let destroyed = destruction.get("destroy").and_then(Value::as_array);
+    created.is_some_and(|new| new.len() == 1)
+        && matches!(destroyed.map(Vec::as_slice), Some([Value::String(id)]) if !id.starts_with('#'))
+}
+
+/// Takes the response to the second call out of that to both. An error applies to each.
+pub(crate) fn split_off_second(both: &mut Value, creates_first: bool) -> Value {
+    let mut second = both.clone();
     if let Some(state) = both.get("newState") {
-        creation["oldState"] = state.clone();
+        second["oldState"] = state.clone();
+        let (creation, destruction) = if creates_first {
+            (both, &mut second)
+        } else {
+            (&mut second, both)
+        };
         for (created, destroyed) in [("created", "destroyed"), ("notCreated", "notDestroyed")] {
-            (both[created], creation[destroyed]) = (Value::Null, Value::Null);
+            destruction[created] = Value::Null;
+            creation[destroyed] = Value::Null;
         }
     }
-    creation
+    second
 }

@@ -91,19 +91,20 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
     let (mut method_responses, until) = (Vec::new(), Instant::now() + REQUEST_TIME_MAX);
     let mut calls = request.method_calls.into_iter().peekable();
     while let Some(first) = calls.next() {
-        let creation = calls.next_if(|next| replacement::is_pair(&first, next));
+        let partner = calls.next_if(|next| replacement::is_pair(&first, next));
         let (name, mut arguments, id) = first;
-        let creation_id = creation.map(|(_, more, id)| {
+        let creates_first = arguments.contains_key("create");
+        let partner_id = partner.map(|(_, more, id)| {
             arguments.extend(more);
             id
         });
         for (name, mut response) in
             Box::pin(run(&mut call, (&name, arguments), &method_responses, until)).await
         {
-            let second = creation_id.clone().map(|id| {
+            let second = partner_id.clone().map(|id| {
                 (
                     name.to_owned(),
-                    replacement::split_off_creation(&mut response),
+                    replacement::split_off_second(&mut response, creates_first),
                     id,
                 )
             });

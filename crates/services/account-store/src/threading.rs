@@ -15,8 +15,6 @@ use topology::FeatureLevel;
 use crate::content::GroupContent;
 use crate::store::AccountStore;
 
-/// The longest prefix by which a program marks a reply or a forward, such as `AW`, `Antwort` or `Yanıt`.
-const PREFIX_CHARS_MAX: usize = 7;
 /// How much of a subject is compared. Summaries, and some programs, cut long ones.
 const TOPIC_CHARS: usize = 40;
 
@@ -86,9 +84,14 @@ fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineag
     })
 }
 
-/// Hashes the letters and digits of a base subject (RFC 5256 §2.1), without the prefixes of other languages and the tags behind those.
+/// Hashes the letters and digits of a base subject (RFC 5256 §2.1), without what other languages and gateways add.
 fn topic(base_subject: &[u8]) -> Option<ThreadId> {
-    let subject = String::from_utf8_lossy(base_subject);
+    let tagged = String::from_utf8_lossy(base_subject);
+    let subject = String::from_iter(
+        tagged
+            .split('[')
+            .map(|part| part.split_once(']').map_or(part, |(_, rest)| rest)),
+    );
     let rest = std::iter::successors(Some(&*subject), |text| without_prefix(text.trim_start())).last()?;
     let letters = String::from_iter(
         rest.chars()
@@ -99,10 +102,16 @@ fn topic(base_subject: &[u8]) -> Option<ThreadId> {
 }
 
 fn without_prefix(text: &str) -> Option<&str> {
-    if let Some(tagged) = text.strip_prefix('[') {
-        return Some(tagged.split_once(']')?.1);
+    if let Some(marked) = text.strip_prefix("**") {
+        return Some(
+            marked
+                .trim_start_matches('*')
+                .split_once('*')?
+                .1
+                .trim_start_matches('*'),
+        );
     }
+    // The colon in a time of day ends no prefix.
     let (prefix, rest) = text.split_once(':')?;
-    let word = prefix.trim_end();
-    (word.chars().count() <= PREFIX_CHARS_MAX && !word.contains(' ')).then_some(rest)
+    (!prefix.ends_with(|last: char| last.is_ascii_digit())).then_some(rest)
 }

@@ -22,7 +22,8 @@ use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
 use mailstore::search::{SearchKey, SearchProgram, TextScope};
 use mailstore::support::{
-    SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection, submission_change,
+    HistoryItem, HistoryKind, SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
+    submission_change,
 };
 use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
@@ -304,10 +305,15 @@ impl Node {
             charges_net_size: self.store.feature_level() >= FeatureLevel::SUBMISSIONS,
             ..EditCommand::default()
         }));
-        let proposed = self.store.propose(Proposal {
+        let mut proposal = Proposal {
             guard: Guard::at(edit.modseq),
             ..self.store.proposal_of(caller, request, command)?
-        });
+        };
+        proposal
+            .by
+            .decisions
+            .extend(edit.submission.as_ref().and_then(scheduling));
+        let proposed = self.store.propose(proposal);
         let Reply::Edited(edited) = proposed.await? else {
             return Err(StoreError::Internal(
                 "the ID of an edit is that of another request".to_owned(),
@@ -423,4 +429,14 @@ fn outgoing(submission: &Submission) -> OutgoingMail {
         expansion: None,
         submission: submission.label.clone().map(Box::new),
     }
+}
+
+/// Returns the history item of scheduled mail, which must not say that it has left.
+fn scheduling(submission: &Submission) -> Option<HistoryItem> {
+    submission.label.as_ref()?.hold_until?;
+    let item = HistoryItem {
+        count: submission.recipients.len() as u64,
+        ..HistoryKind::Sent.into()
+    };
+    Some(item.with_detail("scheduled: it leaves later, unless it is cancelled or the account is secured"))
 }

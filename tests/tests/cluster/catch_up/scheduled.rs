@@ -57,7 +57,7 @@ fn cancelled_mail_stays_cancelled() {
     });
     await_catch_up(&server);
     wait::until("an empty queue", || {
-        run(&server, "queue retry --all");
+        run(&server, "queue retry");
         (!run(&server, "queue list").contains("@example.com")).then_some(())
     });
     assert_eq!(

@@ -297,12 +297,7 @@ fn printed_rotation_steps_work_as_typed() {
 #[test]
 fn renewal_replaces_the_certificates_that_are_due() {
     let deployment = Deployment::new();
-    let run = |line: &str| {
-        shell(
-            &deployment.made(""),
-            &format!("facteur pki {line} --directory tls"),
-        )
-    };
+    let run = |line: &str| shell(&deployment.made(""), &format!("facteur pki {line} --directory ."));
     expect(&run("renew"), 0, "kept storage-node-2");
     expect(&run("replace authority prepare"), 0, "");
     expect(&run("replace authority activate"), 0, "facteur pki renew");

@@ -12,8 +12,9 @@ use mailstore::address::comparison_key;
 use mailstore::emails::edit::Edits;
 use mailstore::emails::{Profile, Selection, SendRefusal, Submission};
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::pasted::plain_address;
+use mailstore::pasted::{naming_character, plain_address};
 use mailstore::support::SubmissionLabel;
+use mailstore::time::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -21,7 +22,7 @@ use super::standard::{Object, Set, SetResponse, patched, property, take};
 use super::{email, identity};
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
-use crate::error::{CANNOT_SEND, Failure, SetError};
+use crate::error::{CANNOT_SEND, Failure, MethodError, SetError};
 use crate::limits::HEADER_BYTES_MAX;
 use crate::{dates, ids};
 
@@ -69,8 +70,20 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
         *submissions.entry(email_of(call, record)).or_default() += 1;
     }
     let mut afterwards = email::Records::default();
+    // A client reschedules by cancelling and creating. If the first fails, the second would send the mail twice.
+    let (later, earlier) = request.update.into_iter().partition(|(id, _)| {
+        id.strip_prefix('#')
+            .is_some_and(|name| request.create.contains_key(name))
+    });
+    let unchanged = update(call, earlier, &on_success, &mut afterwards, &mut response).await?;
+    let on_their_way = records::emails(call, &unchanged).await?;
     for (name, record) in request.create {
         let email = email_of(call, &record);
+        if email.as_ref().is_some_and(|email| on_their_way.contains(email)) {
+            let refusal = SetError::new("forbidden", "its earlier submission was not cancelled");
+            response.record_creation(call, name, Err(refusal.into()))?;
+            continue;
+        }
         // An Email that is submitted twice must outlast the first submission.
         let is_filed_at_once = call.user.has_atomic_edits() && submissions.get(&email) == Some(&1);
         let mut at_once = email::Records::default();
@@ -86,11 +99,7 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
         }
         response.record_creation(call, name, sent.map(|(created, _)| created))?;
     }
-    for (id, patch) in request.update {
-        let email = records::update(call, &id, &patch).await;
-        on_success.add_to(&mut afterwards, call, &id, email.as_deref().ok());
-        response.record_update(id, email.map(|_| Value::Null))?;
-    }
+    update(call, later, &on_success, &mut afterwards, &mut response).await?;
     for id in request.destroy {
         let email = records::destroy(call, &id).await;
         on_success.add_to(&mut afterwards, call, &id, email.as_deref().ok());
@@ -108,6 +117,24 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     }
     // No failure may hide that the mail has left. With the old state, the client only fetches these changes again.
     Ok(response.finish(records::state(call).await.unwrap_or(state)))
+}
+
+/// Updates submissions, and returns the IDs of those for which that has failed.
+async fn update(
+    call: &mut Call<'_>,
+    patches: Vec<(String, Object)>,
+    on_success: &OnSuccess,
+    edits: &mut email::Records,
+    response: &mut SetResponse,
+) -> Result<Vec<String>, MethodError> {
+    let mut failed = Vec::new();
+    for (id, patch) in patches {
+        let email = records::update(call, &id, &patch).await;
+        failed.extend(email.is_err().then(|| id.clone()));
+        on_success.add_to(edits, call, &id, email.as_deref().ok());
+        response.record_update(id, email.map(|_| Value::Null))?;
+    }
+    Ok(failed)
 }
 
 /// What is to become of the Emails of successful submissions, by references to those.
@@ -175,7 +202,7 @@ async fn send(
     if !user.may_submit().await? {
         return Err(refusal(SendRefusal::SwitchedOff).into());
     }
-    let content = user.store(outgoing(call, &stored, &profile)?).await?;
+    let content = user.store(outgoing(call, &stored, &profile, hold_until)?).await?;
     let logged_recipients = recipients.join(",");
     let label = SubmissionLabel {
         id: records::new_id(now, user.service.random()),
@@ -331,9 +358,11 @@ fn route(
         count if count > RECIPIENTS_MAX => {
             Err(SetError::bare("tooManyRecipients").with("maxRecipients", RECIPIENTS_MAX.into()))
         }
-        _ if !invalid.is_empty() => {
-            Err(SetError::bare("invalidRecipients").with("invalidRecipients", json!(invalid)))
-        }
+        _ if !invalid.is_empty() => Err(SetError::new(
+            "invalidRecipients",
+            naming_character("a recipient is not an address", invalid[0]),
+        )
+        .with("invalidRecipients", json!(invalid))),
         _ if !is_address(&sender) => Err(refusal(SendRefusal::Sender)),
         _ if is_from_header => check_recipient_fields(message).map(|()| (sender, recipients)),
         _ => Ok((sender, recipients)),
@@ -355,18 +384,32 @@ fn check_recipient_fields(message: &[u8]) -> Result<(), SetError> {
     Ok(())
 }
 
-/// Returns the message as it leaves: with Received, Date and Message-ID fields, and without Bcc.
-fn outgoing(call: &Call<'_>, stored: &[u8], profile: &Profile) -> Result<Bytes, Failure> {
+/// Returns the message as it leaves: with Received, Date and Message-ID fields, and without Bcc. Scheduled mail is dated
+/// when it is due, or the recipient would find it among old mail.
+fn outgoing(
+    call: &Call<'_>,
+    stored: &[u8],
+    profile: &Profile,
+    due: Option<Timestamp>,
+) -> Result<Bytes, Failure> {
     let service = &call.user.service;
-    let now = dates::in_header(SentDate {
-        unix_seconds: service.now(),
-        offset_minutes: 0,
-    });
+    let format = |unix_seconds| {
+        dates::in_header(SentDate {
+            unix_seconds,
+            offset_minutes: 0,
+        })
+    };
+    let now = format(service.now());
+    let date = format(
+        due.map_or(0, |due| due.seconds().cast_signed())
+            .max(service.now()),
+    );
+    let dropped = Vec::from_iter(["Bcc", "Resent-Bcc"].into_iter().chain(due.map(|_| "Date")));
     // The client's address is in the mail log, and is not the recipients' business.
     let mut message =
         format!("Received: by {} with HTTPS; {now}\r\n", service.options.host_name).into_bytes();
-    for (name, value) in [("Date", now), ("Message-ID", service.new_message_id())] {
-        if fields_named(stored, name).next().is_none() {
+    for (name, value) in [("Date", date), ("Message-ID", service.new_message_id())] {
+        if dropped.contains(&name) || fields_named(stored, name).next().is_none() {
             message.extend_from_slice(format!("{name}: {value}\r\n").as_bytes());
         }
     }
@@ -374,7 +417,7 @@ fn outgoing(call: &Call<'_>, stored: &[u8], profile: &Profile) -> Result<Bytes, 
     message.reserve_exact(stored.len());
     let mut copied = 0;
     for field in header_fields(stored) {
-        if ["bcc", "resent-bcc"]
+        if dropped
             .iter()
             .any(|name| field.name().eq_ignore_ascii_case(name.as_bytes()))
         {

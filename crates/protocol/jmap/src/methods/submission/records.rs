@@ -79,6 +79,15 @@ pub(super) async fn state(call: &Call<'_>) -> Result<String, MethodError> {
     Ok(state_of(&read(call, Some(&[])).await?))
 }
 
+/// Returns the Emails of these submissions.
+pub(super) async fn emails(call: &Call<'_>, ids: &[String]) -> Result<BTreeSet<String>, MethodError> {
+    if ids.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let list = read(call, Some(ids)).await?;
+    Ok(visible(&list).map(|(label, _)| label.email.clone()).collect())
+}
+
 fn visible(list: &SubmissionList) -> impl Iterator<Item = (&SubmissionLabel, &SubmissionRecord)> {
     list.records
         .iter()

@@ -39,6 +39,15 @@ async fn replacement_is_charged_its_net_size() {
         .replace(&draft, json!({ "attachments": [file, file] }), "Drafts")
         .await;
     assert_eq!(refused["notCreated"]["d"]["type"], "overQuota");
+    let large =
+        json!({ "attachments": [file, file], "mailboxIds": { site.user.mailbox("Drafts").await: true } });
+    let calls = vec![
+        ("Email/set", json!({ "create": { "d": large } })),
+        ("Email/set", json!({ "destroy": [draft] })),
+    ];
+    let responses = site.user.0.calls(calls).await.expect("responses");
+    assert_eq!(responses[0]["notCreated"]["d"]["type"], "overQuota");
+    assert_eq!(responses[1]["notDestroyed"][&draft]["type"], "forbidden");
     let replaced = site
         .user
         .replace(&draft, json!({ "attachments": [file] }), "Sent")

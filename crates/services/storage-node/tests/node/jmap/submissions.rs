@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{Site, User, only, text};
+use crate::slots_fixture::until;
 use crate::support::{DEMO, by_address};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -131,11 +132,14 @@ async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
 #[tokio::test(start_paused = true)]
 async fn budget_is_charged_when_mail_is_due() {
     let mut site = Site::new(1).await;
-    site.world
-        .router()
-        .account_set_sending_limit(&by_address(DEMO), Some(2))
-        .await
-        .expect("a limit");
+    let router = site.world.router();
+    until("a limit", async || {
+        router
+            .account_set_sending_limit(&by_address(DEMO), Some(2))
+            .await
+            .ok()
+    })
+    .await;
     let late = site.user.schedule(&["late"], 60).await;
     site.user.schedule(&["ada", "bob"], 0).await;
     sleep(5 * MINUTE).await;
@@ -156,6 +160,16 @@ async fn scheduled_mail_ends_with_the_right_to_send() {
         )
         .await
         .expect("secured");
+    let history = router
+        .account_history(&by_address(DEMO), &Default::default())
+        .await;
+    assert!(
+        history
+            .expect("a history")
+            .items
+            .iter()
+            .any(|item| item.detail.starts_with("scheduled"))
+    );
     let mut owner = User::named(&site.world, DEMO, "a new password");
     assert_eq!(owner.submission_record(&stolen).await["undoStatus"], "canceled");
     let id = owner.schedule(&["ada"], 60).await;
@@ -226,4 +240,27 @@ async fn mail_is_either_cancelled_or_sent_across_restarts() {
     received.sort();
     assert!((1..12).contains(&sent.len()), "{sent:?}");
     assert_eq!(received, Vec::from_iter(sent));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rescheduling_sends_once() {
+    let mut site = Site::new(1).await;
+    let mut id = site.user.schedule(&["ada"], 60).await;
+    for is_in_time in [true, false] {
+        let mut old = site.user.submission_record(&id).await;
+        old["envelope"]["mailFrom"]["parameters"] = json!({ "HOLDFOR": "120" });
+        let new = json!({ "identityId": old["identityId"], "emailId": old["emailId"], "envelope": old["envelope"] });
+        let both = json!({ "create": { "s": new }, "update": { &id: { "undoStatus": "canceled" } } });
+        let response = site.user.call("EmailSubmission/set", both).await;
+        assert_eq!(response["created"].is_object(), is_in_time, "{response}");
+        id = response["created"]["s"]["id"].as_str().map_or(id, str::to_owned);
+        sleep(5 * MINUTE).await;
+    }
+    assert_eq!(site.smarthost.recipients(), ["ada@example.net"]);
+    let sent = String::from_utf8_lossy(&site.smarthost.taken()[0].1).into_owned();
+    let date = sent
+        .lines()
+        .find_map(|line| line.strip_prefix("Date: "))
+        .expect("a date");
+    assert_eq!(sent.matches(date).count(), 1, "it is not the time in Received");
 }

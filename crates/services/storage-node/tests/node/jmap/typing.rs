@@ -122,6 +122,9 @@ async fn another_subject_begins_another_thread() {
         ("f", "a", "", 0),
         ("scanner", "", "Scan 1", 6),
         ("scanner", "", "Scan 2", 7),
+        ("g", "a", "EXTERNAL: Re: Dinner [Ticket#123]", 0),
+        ("h", "a", "***SPAM*** Re: Dinner", 0),
+        ("i", "a", "Automatic reply: Dinner", 0),
     ] {
         let reply = if parent.is_empty() {
             String::new()
