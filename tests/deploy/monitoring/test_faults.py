@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from .demo import wait_until
-from .faults import VICTIM, VICTIM_NODE, Faults
+from .faults import VICTIM_NODE, Faults
 from .trial import Trial, trial
 
 pytestmark = pytest.mark.long
