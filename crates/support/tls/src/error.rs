@@ -49,6 +49,9 @@ pub enum TlsError {
     /// A certificate is not valid X.509.
     #[error("malformed certificate")]
     MalformedCertificate,
+    /// Renewal would overwrite a certificate and key from another issuer.
+    #[error("it is from another issuer, and was left as it is; keep it outside the CA's directory")]
+    ForeignCertificate,
     /// Certificate, key and policy do not form a usable configuration, typically because the key belongs to another
     /// certificate.
     #[error("unusable certificate, key or policy")]
@@ -147,6 +150,7 @@ impl TlsError {
             | Self::NoCertificate
             | Self::NoPrivateKey
             | Self::MalformedCertificate
+            | Self::ForeignCertificate
             | Self::Policy(_)
             | Self::CertificateAuthority(_)
             | Self::HostName(_)

@@ -186,3 +186,34 @@ fn host_uses_the_shared_server_certificate_only_if_it_is_named_there() {
     assert_eq!(own.files.chain, directory.path().join("server-mx-2.pem"));
     assert!(!shared().renewed, "it was not replaced");
 }
+
+#[test]
+fn renewal_takes_only_our_own_due_certificates() {
+    let directory = tempfile::tempdir().unwrap();
+    let authority = LocalCa::open(directory.path(), today()).unwrap();
+    authority.server_certificate(&[], today()).unwrap();
+    let validity = Validity {
+        issued: today(),
+        lasts: std::time::Duration::from_hours(24),
+    };
+    let public = CertificateAuthority::create("Public", validity).unwrap();
+    let foreign = public
+        .issue_server(&names(&["mail.example.org"]), validity)
+        .unwrap();
+    let key = directory.path().join("server-public.key");
+    std::fs::write(&key, foreign.key.as_bytes()).unwrap();
+    std::fs::write(key.with_extension("pem"), &foreign.chain).unwrap();
+    for (days, is_due) in [(300, false), (310, true)] {
+        let outcomes = authority.renew_all(today() + days * validity.lasts).unwrap();
+        assert_eq!(outcomes["server"].as_ref().unwrap().renewed, is_due);
+        assert!(matches!(
+            outcomes["server-public"],
+            Err(TlsError::ForeignCertificate)
+        ));
+    }
+    assert_eq!(std::fs::read(key).unwrap(), foreign.key.as_bytes());
+    LocalCa::prepare_successor(directory.path(), today()).unwrap();
+    LocalCa::activate_successor(directory.path()).unwrap();
+    let outcomes = authority.reopen().unwrap().renew_all(today()).unwrap();
+    assert!(outcomes["server"].as_ref().unwrap().renewed);
+}
