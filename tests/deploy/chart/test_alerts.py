@@ -90,6 +90,7 @@ def test_every_selector_is_scoped_and_nothing_else_changes() -> None:
             assert rule | {"expr": rule["expr"].replace(f"{{{OWN}}}", "").replace(f"{OWN}, ", "")} == original
         # Without scoped selectors, ranges, label lists and function names, only operators are left.
         rest = re.sub(rf"[\w:]+\{{{OWN}.*?\}}|\[.*?\]|(\w+ by|on|ignoring) \(.*?\)|\w+\(", "", rule["expr"])
+        rest = re.sub(r'".*?"', "", rest)
         assert set(re.findall(r"[a-z_][\w:]*", rest)) <= {"and", "or", "unless"}, rule["expr"]
 
 

@@ -46,7 +46,7 @@ def test_service_reaches_the_storage_pods_from_the_namespace_only(mode: Values) 
     assert service["selector"] == policy["podSelector"]["matchLabels"] == labels
     assert {"name": service["ports"][0]["targetPort"], "containerPort": 8443} in container(storage(made))["ports"]
     assert variables(storage(made))["FACTEUR_LISTEN__API"] == "[::]:8443,0.0.0.0:8443"
-    assert policy["ingress"] == [{"ports": [{"port": "api"}], "from": [{"podSelector": {}}]}]
+    assert policy["ingress"] == [{"ports": [{"port": "api", "protocol": "TCP"}], "from": [{"podSelector": {}}]}]
 
 
 def test_enabling_restarts_no_proxy() -> None:

@@ -124,7 +124,7 @@ def test_storage_egress_follows_the_settings(section: str, settings: Values, por
     expected = {
         "podSelector": plain.one("StatefulSet")["spec"]["selector"],
         "policyTypes": ["Egress"],
-        "egress": [{"ports": [{"port": port} for port in ports]}],
+        "egress": [{"ports": [{"port": port, "protocol": "TCP"} for port in ports]}],
     }
     assert added == ([expected] if ports else [])
 

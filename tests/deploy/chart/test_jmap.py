@@ -61,7 +61,7 @@ def test_client_service_serves_https_to_everyone(mode: Values) -> None:
     assert {"name": port["targetPort"], "containerPort": 1444} in container(front(made)["spec"])["ports"]
     assert settings(front(made)) == {"https": "[::]:1444,0.0.0.0:1444"}
     rule = made.one("NetworkPolicy", "-mail")["spec"]["ingress"][0]
-    assert {"port": port["targetPort"]} in rule["ports"] and "from" not in rule
+    assert {"port": port["targetPort"], "protocol": "TCP"} in rule["ports"] and "from" not in rule
     assert not jmap_objects(made)
     assert "JMAP clients connect to port 443 (HTTPS)" in made.notes
 
@@ -98,7 +98,7 @@ def test_only_the_controller_reaches_plain_http(mode: Values) -> None:
     made = render(merged(mode, INGRESS))
     assert "type" not in made.one("Service", "-jmap")["spec"]
     assert made.one("NetworkPolicy", "-jmap")["spec"]["ingress"] == [
-        {"ports": [{"port": "jmap-http"}], "from": INGRESS["networkPolicy"]["jmapFrom"]}
+        {"ports": [{"port": "jmap-http", "protocol": "TCP"}], "from": INGRESS["networkPolicy"]["jmapFrom"]}
     ]
     assert "jmap" not in str([made.one("Service", "-facteur"), made.one("NetworkPolicy", "-mail")])
 

@@ -173,6 +173,11 @@ def test_immutable_fields_match_first_release(request: pytest.FixtureRequest) ->
     """Changing this file would break upgrades from the first release."""
     fixed = yaml.safe_load((Path(__file__).parent / "fixed.yaml").read_text())
     now = {name: immutable(render(each).one("StatefulSet")) for name, each in (("one", SINGLE), ("three", CLUSTER))}
+    # The API server compares the claims after it has added these defaults.
+    for fields in fixed.values():
+        [claim] = fields["volumeClaimTemplates"]
+        claim |= {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+        claim["spec"]["volumeMode"] = "Filesystem"
     assert now == fixed
 
 
@@ -297,21 +302,21 @@ def test_network_policies_allow_required_traffic(manifests: Manifests, values: V
         assert not policies
         return
     mail = manifests.one("NetworkPolicy", "-mail")["spec"]["ingress"]
-    assert mail[0] == {"ports": [{"port": name} for name in mail_ports(values)]}
-    assert mail[1]["ports"] == [{"port": name} for name in agent_ports(values)] and mail[1]["from"]
+    assert mail[0] == {"ports": [{"port": name, "protocol": "TCP"} for name in mail_ports(values)]}
+    assert mail[1]["ports"] == [{"port": name, "protocol": "TCP"} for name in agent_ports(values)] and mail[1]["from"]
     egress = manifests.one("NetworkPolicy", "-facteur")["spec"]["egress"]
     assert egress[0] == {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]}
-    assert egress[1]["ports"] == [{"port": 7700}]
+    assert egress[1]["ports"] == [{"port": 7700, "protocol": "TCP"}]
     if "submission" in values.get("settings", {}):
         for name, port in (("-smarthost", 587), ("-rspamd", 11334), ("-backup", 9000)):
             policy = manifests.one("NetworkPolicy", name)["spec"]
-            assert policy["egress"] == [{"ports": [{"port": port}]}]
+            assert policy["egress"] == [{"ports": [{"port": port, "protocol": "TCP"}]}]
             assert policy["podSelector"]["matchLabels"]["app.kubernetes.io/component"] == "storage"
         (rule,) = manifests.one("NetworkPolicy", "-forwarding")["spec"]["egress"]
-        assert rule == {"ports": [{"port": port} for port in (993, 995, 4190, 25)]}
+        assert rule == {"ports": [{"port": port, "protocol": "TCP"} for port in (993, 995, 4190, 25)]}
     if "clusterSecret" in values.get("tls", {}):
         (rule,) = manifests.one("NetworkPolicy", "-storage")["spec"]["ingress"]
-        assert rule["ports"] == [{"port": "rpc"}] and rule["from"]
+        assert rule["ports"] == [{"port": "rpc", "protocol": "TCP"}] and rule["from"]
 
 
 def test_scaling_up_restarts_no_pod() -> None:
@@ -368,7 +373,9 @@ def test_backups_go_to_the_claim_or_to_a_bucket() -> None:
         assert variables(spec)["FACTEUR_BACKUP__PLACE"].startswith(mount["mountPath"])
     for endpoint, port in (("", 443), ("http://minio", 80)):
         bucket: Values = {"settings": {"backup": {"place": "s3://mail", "s3_endpoint": endpoint}}}
-        assert render(bucket).one("NetworkPolicy", "-backup")["spec"]["egress"] == [{"ports": [{"port": port}]}]
+        assert render(bucket).one("NetworkPolicy", "-backup")["spec"]["egress"] == [
+            {"ports": [{"port": port, "protocol": "TCP"}]}
+        ]
 
 
 def test_a_metadata_address_is_reachable_only_when_the_settings_select_it() -> None:
@@ -379,12 +386,12 @@ def test_a_metadata_address_is_reachable_only_when_the_settings_select_it() -> N
         return rendered(**options).one("NetworkPolicy", "-backup-credentials")["spec"]["egress"]
 
     assert not [each for each in rendered().of_kind("NetworkPolicy") if "169.254" in str(each)]
-    assert egress(s3_credentials="web-identity") == [{"ports": [{"port": 443}]}]
+    assert egress(s3_credentials="web-identity") == [{"ports": [{"port": 443, "protocol": "TCP"}]}]
     assert "169.254.170.23/32" in str(egress(s3_credentials="pod-identity"))
-    metadata = [{"ports": [{"port": 80}], "to": [{"ipBlock": {"cidr": "169.254.169.254/32"}}]}]
+    metadata = [{"ports": [{"port": 80, "protocol": "TCP"}], "to": [{"ipBlock": {"cidr": "169.254.169.254/32"}}]}]
     assert egress(s3_credentials="instance-role") == metadata
     own = egress(s3_credentials="web-identity", s3_credentials_endpoint="https://sts.example.org:8443/sts")
-    assert own == [{"ports": [{"port": 8443}]}]
+    assert own == [{"ports": [{"port": 8443, "protocol": "TCP"}]}]
 
 
 def test_storage_nodes_get_a_service_account_on_request() -> None:

@@ -48,7 +48,7 @@ def test_settings_keep_their_names() -> None:
 def test_storage_nodes_reach_only_the_bucket(endpoint: str, port: int) -> None:
     plain, manifests = render(merged(CLUSTER, BACKUP)), render(merged(CLUSTER, BACKUP, bucket(s3_endpoint=endpoint)))
     (policy,) = [each["spec"] for each in manifests.of_kind("NetworkPolicy") if each not in plain.objects]
-    assert policy["egress"] == [{"ports": [{"port": port}]}]
+    assert policy["egress"] == [{"ports": [{"port": port, "protocol": "TCP"}]}]
     assert policy["podSelector"] == plain.one("StatefulSet")["spec"]["selector"]
 
 
@@ -57,7 +57,9 @@ def test_each_destination_reaches_its_own_credentials() -> None:
     offload = bucket(s3_credentials="web-identity", s3_credentials_endpoint="https://sts.example.org:8443")
     manifests = render(merged(backup, offload))
     for name, port in (("-backup-credentials", 443), ("-offload-credentials", 8443)):
-        assert manifests.one("NetworkPolicy", name)["spec"]["egress"] == [{"ports": [{"port": port}]}]
+        assert manifests.one("NetworkPolicy", name)["spec"]["egress"] == [
+            {"ports": [{"port": port, "protocol": "TCP"}]}
+        ]
 
 
 REFUSED: list[tuple[Values, str]] = [

@@ -53,7 +53,7 @@ def test_advertised_address_expands_an_earlier_variable() -> None:
 def test_policies_admit_the_other_site_in_both_directions() -> None:
     made = render(site(seeds=["192.0.2.1:7701"], advertise="192.0.2.2:77{id}"))
     peers = SECOND_SITE["networkPolicy"]["peers"]
-    ports = [{"port": port} for port in (7700, 7701, 7711, 7712, 7713)]
+    ports = [{"port": port, "protocol": "TCP"} for port in (7700, 7701, 7711, 7712, 7713)]
     assert {"ports": ports, "to": peers} in made.one("NetworkPolicy", "-facteur")["spec"]["egress"]
     (rule,) = made.one("NetworkPolicy", "-storage")["spec"]["ingress"]
     assert rule["from"][1:] == peers

@@ -55,5 +55,8 @@ def test_notes_name_the_stopped_nodes() -> None:
 @pytest.mark.parametrize("values", [SINGLE, CLUSTER], ids=["single", "cluster"])
 def test_every_server_knows_its_namespace(values: Values) -> None:
     """The doctor prints it in `kubectl` commands."""
-    namespace = {"name": "POD_NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}}
+    namespace = {
+        "name": "POD_NAMESPACE",
+        "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}},
+    }
     assert all(namespace in container(spec)["env"] for kind, spec in render(values).pod_specs() if kind != "Pod")

@@ -85,4 +85,4 @@ def test_unmounted_secret_is_rejected(component: str) -> None:
 def test_egress_follows_the_endpoint(endpoint: str, ports: list[int]) -> None:
     manifests = render({"settings": {"telemetry": {"otlp_endpoint": endpoint}}})
     _dns, _rpc, *others = manifests.one("NetworkPolicy", "-facteur")["spec"]["egress"]
-    assert others == [{"ports": [{"port": port}]} for port in ports]
+    assert others == [{"ports": [{"port": port, "protocol": "TCP"}]} for port in ports]
