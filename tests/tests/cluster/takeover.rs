@@ -308,7 +308,7 @@ fn a_listed_pod_stops_while_it_waits_for_its_cluster() {
     cluster.nodes[..2].iter_mut().for_each(Server::kill);
     std::fs::remove_dir_all(cluster.nodes[0].data()).expect("removed");
     cluster.nodes[0].restart_without_waiting();
-    super::older_copies::await_problem(&cluster.nodes[2], "run `facteur recover` on node-3, as in");
+    super::older_copies::await_problem(&cluster.nodes[2], "run `facteur recover` on node-3, and");
     std::fs::write(&list, "1").expect("written");
     wait::until("the node to stop", || {
         cluster.nodes[0]
