@@ -60,19 +60,30 @@ impl LocalCa {
         renamed.map_err(|source| TlsError::WriteFile { path: to, source })
     }
 
-    /// Stops trusting all but the issuing CA.
+    /// Stops trusting all but the issuing CA. First reissues the certificates in the directory that would then be rejected, and
+    /// returns their file stems.
     ///
     /// # Errors
     /// [`TlsError::SuccessorPending`] if a successor was prepared but not activated.
-    pub fn retire_predecessors(directory: &Path) -> Result<(), TlsError> {
+    pub fn retire_predecessors(directory: &Path, now: SystemTime) -> Result<Vec<String>, TlsError> {
         let current = read_pem(&paths(directory, "ca"))?;
         if successor(directory, &current.chain)?.is_some() {
             return Err(TlsError::SuccessorPending);
         }
-        trust(
-            directory,
-            &[CertificateAuthority::from_pem(&current)?.certificate_pem()],
-        )
+        let ca = Self::open(directory, now)?;
+        let mut reissued = Vec::new();
+        for (stem, outcome) in ca.renew_all(now)? {
+            match outcome {
+                Ok(stored) => reissued.extend(stored.renewed.then_some(stem)),
+                // No CA of ours has issued these, so retiring one does not affect them.
+                Err(
+                    TlsError::ForeignCertificate | TlsError::NoCertificate | TlsError::MalformedCertificate,
+                ) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        trust(directory, &[ca.authority().certificate_pem()])?;
+        Ok(reissued)
     }
 }
 

@@ -167,14 +167,6 @@ pub(crate) fn lifetime(chain: &[u8]) -> Result<Lifetime, TlsError> {
     Ok(LeafFacts::parse(leaf)?.lifetime)
 }
 
-/// Returns whether the issuer of a certificate has this common name.
-pub(crate) fn has_issuer_named(certificate: &[u8], name: &str) -> bool {
-    X509Certificate::from_der(certificate).is_ok_and(|(_, certificate)| {
-        let mut names = certificate.issuer().iter_common_name();
-        names.any(|issuer| issuer.as_str() == Ok(name))
-    })
-}
-
 /// Returns the DNS names and IP addresses of a chain's first certificate.
 pub(crate) fn host_names(chain: &[u8]) -> Result<Vec<String>, TlsError> {
     let chain = parse_certificates(chain)?;

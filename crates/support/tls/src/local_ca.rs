@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use zeroize::Zeroizing;
 
 use crate::certificate::{
-    CertificateFiles, CertificatePem, ServedCertificate, has_issuer_named, is_issued_by, parse_certificates,
+    CertificateFiles, CertificatePem, ServedCertificate, is_issued_by, parse_certificates,
 };
 use crate::error::TlsError;
 use crate::files::{self, Visibility};
@@ -201,12 +201,12 @@ impl LocalCa {
         Ok(outcomes)
     }
 
-    /// Fails unless a CA in `ca.pem`, or a retired one of ours, has issued a stored certificate.
+    /// Fails unless a CA in `ca.pem` has issued a stored certificate.
     fn check_own(&self, stem: &str) -> Result<(), TlsError> {
         let read = |stem| parse_certificates(&files::read(&paths(&self.directory, stem).chain)?);
         let chain = read(stem)?;
         let leaf = chain.first().ok_or(TlsError::NoCertificate)?;
-        let is_own = has_issuer_named(leaf, CA_NAME) || read("ca")?.iter().any(|ca| is_issued_by(leaf, ca));
+        let is_own = read("ca")?.iter().any(|ca| is_issued_by(leaf, ca));
         is_own.then_some(()).ok_or(TlsError::ForeignCertificate)
     }
 

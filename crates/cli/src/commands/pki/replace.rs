@@ -22,11 +22,11 @@ pub fn run(directory: &Path, subject: RotationTarget, step: RotationStep) -> Res
 
 fn authority(directory: &Path, step: RotationStep) -> Result<String, Failure> {
     let taken = match step {
-        RotationStep::Prepare => LocalCa::prepare_successor(directory, host::now()),
-        RotationStep::Activate => LocalCa::activate_successor(directory),
-        RotationStep::Retire => LocalCa::retire_predecessors(directory),
+        RotationStep::Prepare => LocalCa::prepare_successor(directory, host::now()).map(|()| Vec::new()),
+        RotationStep::Activate => LocalCa::activate_successor(directory).map(|()| Vec::new()),
+        RotationStep::Retire => LocalCa::retire_predecessors(directory, host::now()),
     };
-    taken.or_exit(Exit::CannotCreate, directory.display())?;
+    let reissued = taken.or_exit(Exit::CannotCreate, directory.display())?;
     let file = directory.join("ca.pem");
     let (file, option) = (file.display(), directory_option(directory));
     Ok(match step {
@@ -39,9 +39,15 @@ fn authority(directory: &Path, step: RotationStep) -> Result<String, Failure> {
              (`facteur pki renew`, `facteur pki secret`) and copy it to its process.\nA process that has \
              ca.key reissues its own automatically.\nThen run: facteur pki replace authority retire {option}\n"
         ),
-        RotationStep::Retire => format!(
+        RotationStep::Retire if reissued.is_empty() => format!(
             "{file} now holds only the new CA. Copy it to every process; certificates from the old CA \
              are then rejected.\n"
+        ),
+        RotationStep::Retire => format!(
+            "{file} now holds only the new CA. These certificates had not been renewed, and are reissued: {}.\n\
+             First copy each, with its key, to its process. Then copy {file} to every process; certificates \
+             from the old CA are then rejected.\n",
+            reissued.join(", ")
         ),
     })
 }

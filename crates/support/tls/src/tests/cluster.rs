@@ -278,7 +278,7 @@ async fn ca_rotation_keeps_connections_working() {
     LocalCa::prepare_successor(directory, today()).unwrap();
     LocalCa::prepare_successor(directory, today()).unwrap();
     assert!(matches!(
-        LocalCa::retire_predecessors(directory),
+        LocalCa::retire_predecessors(directory, today()),
         Err(TlsError::SuccessorPending)
     ));
     for taken in [&proxy, &storage] {
@@ -306,7 +306,7 @@ async fn ca_rotation_keeps_connections_working() {
     let mut second = connect().await;
     assert!(is_open(&mut first).await);
 
-    LocalCa::retire_predecessors(directory).unwrap();
+    assert_eq!(LocalCa::retire_predecessors(directory, today()).unwrap(), [""; 0]);
     for taken in [&proxy, &storage] {
         assert_eq!(taken.reload_if_changed().unwrap(), Reload::Replaced);
         assert_eq!(taken.authorities(), 1);

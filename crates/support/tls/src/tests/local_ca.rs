@@ -196,7 +196,8 @@ fn renewal_takes_only_our_own_due_certificates() {
         issued: today(),
         lasts: std::time::Duration::from_hours(24),
     };
-    let public = CertificateAuthority::create("Public", validity).unwrap();
+    // Another installation's CA has the same name.
+    let public = CertificateAuthority::create(crate::local_ca::CA_NAME, validity).unwrap();
     let foreign = public
         .issue_server(&names(&["mail.example.org"]), validity)
         .unwrap();
@@ -216,4 +217,21 @@ fn renewal_takes_only_our_own_due_certificates() {
     LocalCa::activate_successor(directory.path()).unwrap();
     let outcomes = authority.reopen().unwrap().renew_all(today()).unwrap();
     assert!(outcomes["server"].as_ref().unwrap().renewed);
+}
+
+#[test]
+fn retiring_a_ca_reissues_the_certificates_that_it_has_left() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let old = LocalCa::open(directory, today()).unwrap();
+    old.server_certificate(&[], today()).unwrap();
+    std::fs::write(directory.join("server-notes.pem"), "no certificate").unwrap();
+    LocalCa::prepare_successor(directory, today()).unwrap();
+    LocalCa::activate_successor(directory).unwrap();
+    assert_eq!(
+        LocalCa::retire_predecessors(directory, today()).unwrap(),
+        ["server"]
+    );
+    let new = old.reopen().unwrap();
+    assert!(!new.server_certificate(&[], today()).unwrap().renewed);
 }
