@@ -27,7 +27,7 @@ def copied(expression: str, source: str, target: str) -> str:
 
 
 def with_names(expression: str, window: str) -> str:
-    """Adds the label `who`: the name that a storage node has had within the window, or else the pod or the address."""
+    """Adds the label `who`: the name that a process has had within the window, or else the pod or the address."""
     known = f"last_over_time(facteur_node_info{{$cluster}}[{window}])"
     names = f"topk by (instance) (1, group by (instance, name) ({known}))"
     joined = f"({expression}) * on (instance) group_left (name) {names} or ignoring (name) ({expression})"

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from .conftest import Watched
+from .demo import wait_until
 from .guessing import guessing_passwords
 from .overview import Overview
 from .prometheus import Json
@@ -76,8 +77,13 @@ def test_losing_a_role_pages(repository, watched: Watched, role: str, alert: str
         demo.signal(name, signal.SIGSTOP)
     [outage] = readable(prometheus.wait_for_alert(alert, FIRE_SECONDS))
     assert outage["labels"]["severity"] == "critical"
+    overview = Overview(repository, watched)
     if role == "storage":
-        Overview(repository, watched).shows("gray", "gray", "red")
+        overview.shows("gray", "gray", "red")
+    else:
+        tiles = ("Receiving", "Reading", "Interactive commands within 1 s")
+        wait_until(lambda: {overview.colour(title) for title in tiles} == {"gray"}, FIRE_SECONDS, "grey objectives")
+        assert first in overview.column("Unhealthy nodes", "who")
     for name in (first, *others):
         demo.signal(name, signal.SIGCONT)
     prometheus.wait_for_silence(alert, END_SECONDS)

@@ -34,6 +34,16 @@ fn each_failing_path_is_counted() {
     imap.ok("SELECT INBOX");
     let jmap = ["Mailbox/get", "EmailSubmission/set"]
         .map(|method| (method, Jmap::connect(address, USER).expect("a session")));
+    // Prometheus would miss the failures in the first sample of a series.
+    let awaits_failures = |line: &str| {
+        line.starts_with("facteur_logins_total") && line.contains("\"unavailable\"") && line.ends_with(" 0")
+    };
+    assert!(
+        get(&cluster.proxies[0], "/metrics")
+            .body
+            .lines()
+            .any(awaits_failures)
+    );
     cluster.nodes[0].kill();
     let delivery = cluster.access().lmtp;
     std::thread::scope(|scope| {

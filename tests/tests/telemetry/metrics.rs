@@ -158,6 +158,9 @@ fn node_without_quorum_is_live_but_not_ready() {
         (response.status == 503).then_some(response.body)
     });
     assert!(reason.starts_with("no leader: group "), "{reason}");
+    wait::until("both mail groups and group 0 to count as leaderless", || {
+        (cluster_tests::watch::metric(left, "facteur_groups_without_leader") == Some(3.0)).then_some(())
+    });
     assert_eq!(
         get(left, "/livez").status,
         200,

@@ -54,12 +54,15 @@ impl LoginMetrics {
     }
 
     pub(crate) fn login(&self, protocol: &'static str, mechanism: &str, outcome: LoginOutcome) {
-        let labels = [
+        let mut labels = [
             KeyValue::new("protocol", protocol),
             KeyValue::new("mechanism", mechanism.to_ascii_lowercase()),
             KeyValue::new("outcome", outcome.label()),
         ];
         self.logins.add(1, &labels);
+        // Prometheus sees no increase in the first sample of a series, so that of failures must exist before an outage.
+        labels[2] = KeyValue::new("outcome", LoginOutcome::Unavailable.label());
+        self.logins.add(0, &labels);
     }
 
     pub(crate) fn limit(&self, limit: Limit) {

@@ -93,7 +93,10 @@ fn observe_groups(meter: &Meter, storage: &Storage) {
     let replicas = storage.replicas.clone();
     meter
         .u64_observable_gauge("facteur_groups_without_leader")
-        .with_callback(move |observer| observer.observe(Counts::of(&replicas.status()).leaderless, &[]))
+        .with_callback(move |observer| {
+            let of_mail = Counts::of(&replicas.status()).leaderless;
+            observer.observe(of_mail + u64::from(replicas.is_topology_leaderless()), &[]);
+        })
         .build();
     let replicas = storage.replicas.clone();
     meter

@@ -43,6 +43,8 @@ pub enum Values {
     Listed(&'static [&'static str]),
     /// Storage node names: `node-` and a number from 1, at most [`NODES_MAX`] per metric.
     StorageNodes,
+    /// Only the name of the process, which has the characters of a host name.
+    ProcessName,
     /// Only the running version.
     Version,
 }
@@ -346,7 +348,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_groups_without_leader",
         &[],
-        "Replicas on this node with no known leader.",
+        "Replicas on this node with no known leader, including a voter of group 0.",
     ),
     gauge(
         "facteur_groups_parked",
@@ -604,7 +606,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_node_info",
         &[NAME],
-        "Always 1; the label holds the name of this storage node.",
+        "Always 1; the label holds the name of this storage node or proxy.",
     ),
     gauge(
         "facteur_build_info",
@@ -703,6 +705,7 @@ fn describe_values(values: Values) -> String {
             values.join(", ")
         }
         Values::StorageNodes => format!("storage node names, such as `node-3`; at most {NODES_MAX}"),
+        Values::ProcessName => "the name of the process, as in `facteur doctor`".to_owned(),
         Values::Version => "the running version, as printed by `facteur --version`".to_owned(),
     }
 }

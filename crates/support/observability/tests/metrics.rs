@@ -193,7 +193,7 @@ fn catalog_is_well_formed() {
         let values = metric.labels.iter().map(|label| match label.values {
             Values::Listed(values) => values.len(),
             Values::StorageNodes => NODES_MAX,
-            Values::Version => 1,
+            Values::ProcessName | Values::Version => 1,
         });
         let series: usize = values.product();
         assert!(series <= 1700, "{} may have {series} series", metric.name);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus::{LeaderView, NodeId};
 use topology::{NodeState, Topology};
 
-use super::{Placement, Replicas};
+use super::{Placement, Replicas, TOPOLOGY};
 
 /// Statistics of the groups that a node leads, including group 0.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,6 +29,13 @@ impl Replicas {
     #[must_use]
     pub fn elections_won(&self) -> u64 {
         self.inner.groups.elections_won()
+    }
+
+    /// Returns whether this node is a voter of group 0, and is not in contact with its leader.
+    #[must_use]
+    pub fn is_topology_leaderless(&self) -> bool {
+        self.any_group(TOPOLOGY)
+            .is_ok_and(|group| group.status().voters.contains(&group.replica()) && !group.has_leader())
     }
 
     /// Returns the statistics of the groups that this node leads.

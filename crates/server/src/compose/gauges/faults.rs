@@ -22,13 +22,11 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
             observer.observe(1, &[KeyValue::new("version", version)]);
         })
         .build();
-    if context.settings.server.roles.contains(&settings::Role::Storage) {
-        let name = [KeyValue::new("name", context.name.as_str().to_owned())];
-        meter
-            .u64_observable_gauge("facteur_node_info")
-            .with_callback(move |observer| observer.observe(1, &name))
-            .build();
-    }
+    let name = [KeyValue::new("name", context.name.as_str().to_owned())];
+    meter
+        .u64_observable_gauge("facteur_node_info")
+        .with_callback(move |observer| observer.observe(1, &name))
+        .build();
     let budget = MemoryBudget::of(&context.settings).bytes.bytes();
     meter
         .u64_observable_gauge("facteur_memory_budget")

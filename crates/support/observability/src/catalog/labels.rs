@@ -312,7 +312,10 @@ pub(super) const ANSWER_OUTCOME: Label = Label {
     values: Values::Listed(&["ok", "refused", "failed"]),
 };
 
-pub(super) const NAME: Label = Label { name: "name", ..PEER };
+pub(super) const NAME: Label = Label {
+    name: "name",
+    values: Values::ProcessName,
+};
 
 pub(super) const LOOKUP: Label = Label {
     name: "outcome",

@@ -86,6 +86,9 @@ fn broken_label(series: &Series, metric: &Metric, nodes: &mut BTreeSet<u64>) -> 
 fn allows(values: Values, value: &str, nodes: &mut BTreeSet<u64>) -> bool {
     match values {
         Values::Listed(values) => values.contains(&value),
+        Values::ProcessName => value
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)),
         Values::Version => {
             let (version, commit) = value.split_once('+').unwrap_or((value, ""));
             version == env!("CARGO_PKG_VERSION") && commit.bytes().all(|digit| digit.is_ascii_hexdigit())
@@ -151,6 +154,13 @@ mod tests {
         assert!((1..=most).all(&mut allowed));
         assert!(!allowed(most + 1));
         assert!(allowed(1), "already seen");
+    }
+
+    #[test]
+    fn address_is_no_process_name() {
+        let allowed = |name| allows(Values::ProcessName, name, &mut BTreeSet::new());
+        assert!(allowed("node-1") && allowed("mail-1.example.org"));
+        assert!(!allowed("alice@example.org"));
     }
 
     #[test]

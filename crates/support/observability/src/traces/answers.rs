@@ -65,3 +65,21 @@ impl Answers {
             .build();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_that_need_no_storage_do_not_hide_an_outage() {
+        let answers = Answers::default();
+        for command in ["capability", "id", "starttls", "login", "logout"] {
+            answers.count("imap", command, "ok");
+        }
+        answers.count("imap", "select", "failed");
+        assert_eq!(
+            answers.0[0].each_ref().map(|count| count.load(Ordering::Relaxed)),
+            [0, 0, 1]
+        );
+    }
+}
