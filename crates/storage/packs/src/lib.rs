@@ -17,6 +17,6 @@ mod seal;
 
 pub use bucket::{Bucket, BucketError, ListedPack, ObjectBucket, ObjectName};
 pub use error::{Error, Result};
-pub use location::Location;
+pub use location::{Location, Memory};
 pub use s3::{S3Credentials, S3Identity, S3Location, describe};
 pub use seal::SealKey;

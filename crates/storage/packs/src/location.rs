@@ -5,6 +5,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bulkhead::Bulkhead;
 use object_store::ObjectStore;
@@ -23,7 +24,21 @@ pub enum Location {
     /// A bucket in S3 or a compatible service.
     S3(Box<S3Location>),
     /// The memory of this process, for the simulation. No call to it blocks.
-    Memory(Arc<InMemory>),
+    Memory(Arc<Memory>),
+}
+
+/// Files in the memory of this process.
+#[derive(Debug, Default)]
+pub struct Memory {
+    files: Arc<InMemory>,
+    is_away: AtomicBool,
+}
+
+impl Memory {
+    /// Makes every attempt to open it fail, or succeed again. A store that is already open keeps working.
+    pub fn set_away(&self, is_away: bool) {
+        self.is_away.store(is_away, Ordering::Relaxed);
+    }
 }
 
 impl Location {
@@ -57,7 +72,11 @@ impl Location {
                 }))
             }
             Self::S3(location) => location.open(),
-            Self::Memory(files) => Ok(Arc::clone(files) as _),
+            Self::Memory(memory) if memory.is_away.load(Ordering::Relaxed) => Err(Error::io(
+                Path::new("memory"),
+                std::io::ErrorKind::NotConnected.into(),
+            )),
+            Self::Memory(memory) => Ok(Arc::clone(&memory.files) as _),
         }
     }
 }

@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep};
 use crate::random::Random;
 
 const LATENCY: Duration = Duration::from_millis(30);
+/// Shorter than a reader waits.
+const SLOW_LATENCY: Duration = Duration::from_millis(3900);
 /// Longer than a reader waits.
 const STALL: Duration = Duration::from_secs(8);
 /// How often a flaky bucket mishandles a request.
@@ -34,6 +36,8 @@ pub enum BucketState {
     Healthy,
     /// Correctly and without delay, for callers on other threads, which stop a paused clock.
     Instant,
+    /// Correctly, but each request takes seconds.
+    Slow,
     /// It fails some requests, stalls, loses replies, writes late, and damages what it stores or returns. Single objects
     /// always fail, and single nodes lose access.
     Flaky,
@@ -238,6 +242,7 @@ impl SimBucket {
         };
         match (state, fault) {
             (BucketState::Instant, _) => {}
+            (BucketState::Slow, _) => sleep(SLOW_LATENCY).await,
             (BucketState::Stalled, _) => std::future::pending().await,
             (BucketState::Down, _) | (_, Some(Error)) => return Err(failure()),
             (_, Some(Stall)) => sleep(STALL).await,

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use blobstore::{BlobStore, BlobStoreOptions};
-use consensus::{Blocking, Formats, GroupOptions};
+use consensus::{Blocking, Formats, GapPolicy, GroupOptions};
 use disk::{Disk, DiskPath};
 use kv::{Engine, MemoryEngine, ShardCount};
+use mailstore::{ClusterId, Takeover};
 use replicas::{
     Environment, FixedLayout, NodeAddress, Peers, Placement, ReplicaPlacement, Replicas, ReplicasContext,
     StartError, StoredContent, StoredContentHandler, StoredContentParts,
@@ -68,6 +69,8 @@ pub struct MachineOptions {
     pub gives_offload_commands: bool,
     /// Its `cluster.site`.
     pub site: Option<String>,
+    /// The ID of the cluster that it bootstraps.
+    pub cluster: ClusterId,
 }
 
 impl MachineOptions {
@@ -100,6 +103,7 @@ impl MachineOptions {
             group_bytes_max: 0,
             gives_offload_commands: false,
             site: None,
+            cluster: ClusterId([1; 16]),
         }
     }
 }
@@ -261,6 +265,17 @@ impl Machine {
         nodes: &[String],
         network: &Network,
     ) -> Result<RunningNode, BootError> {
+        self.start(layout, nodes, network, None).await
+    }
+
+    /// With the number of a recovery, each replica starts as the only voter of its group.
+    pub(crate) async fn start(
+        &self,
+        layout: &Layout,
+        nodes: &[String],
+        network: &Network,
+        recovery: Option<Takeover>,
+    ) -> Result<RunningNode, BootError> {
         let plug = Plug::default();
         let gone = CancellationToken::new();
         // The remains of a failed start must not contact other nodes.
@@ -300,7 +315,7 @@ impl Machine {
             fetch_bytes_per_second_max: FETCH_BYTES_PER_SECOND_MAX,
             starts_max: STARTS_MAX,
         };
-        let replicas = start_replicas(parts, initial_placement).await?;
+        let replicas = start_replicas(parts, initial_placement, recovery).await?;
         placement.set(&replicas);
         replicas.resume_backfill(DiskPath::new("blobs")?, &opened);
         let node = self.node(layout, &replicas, &content, events);
@@ -430,8 +445,19 @@ impl Machine {
 }
 
 /// A takeover starts them itself.
-async fn start_replicas(parts: ReplicasContext, placement: Placement) -> Result<Replicas, StartError> {
+async fn start_replicas(
+    parts: ReplicasContext,
+    placement: Placement,
+    recovery: Option<Takeover>,
+) -> Result<Replicas, StartError> {
     let replicas = Replicas::open(parts, placement).await?;
+    if let Some(takeover) = recovery {
+        assert!(
+            takeover.0 > replicas.highest_number(),
+            "invariant: no number is used again"
+        );
+        Box::pin(replicas.drop_other_voters(GapPolicy::Refuse, takeover)).await?;
+    }
     if !replicas.is_taking_over() {
         replicas.start_all().await?;
     }

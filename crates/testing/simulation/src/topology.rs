@@ -19,7 +19,7 @@ use rpc::{Members, NodeDescription, Submission};
 use storage_node::Membership;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use topology::{ClusterId, Topology};
+use topology::Topology;
 
 use crate::channel::SimChannel;
 use crate::machine::{Machine, RunningNode};
@@ -58,7 +58,7 @@ pub(crate) fn govern(
     let placement = replicas.placement();
     let founding = Topology {
         feature_level: machine.options.feature_level,
-        ..placement.initial_topology(ClusterId([1; 16]), layout.slots().clone(), VOTERS)
+        ..placement.initial_topology(machine.options.cluster, layout.slots().clone(), VOTERS)
     };
     let options = ControllerOptions {
         interval: CONTROLLER_INTERVAL,

@@ -1,5 +1,6 @@
 //! A simulated cluster on one thread.
 
+mod recovery;
 mod spares;
 
 use std::collections::BTreeMap;
@@ -102,6 +103,8 @@ pub struct World {
     retry_policy: RetryPolicy,
     random: Arc<Mutex<Random>>,
     clock: Arc<SimEnvironment>,
+    /// The clocks of the proxies that were started.
+    proxy_clocks: Mutex<Vec<Arc<SimEnvironment>>>,
     origin: Instant,
     has_topology: bool,
     /// The topology tasks of the running nodes.
@@ -165,6 +168,7 @@ impl World {
             running: BTreeMap::new(),
             retry_policy: options.retry_policy,
             clock: Arc::new(SimEnvironment::new(origin, random.fork())),
+            proxy_clocks: Mutex::default(),
             origin,
             random: Arc::new(Mutex::new(random)),
             has_topology: options.has_topology,
@@ -378,6 +382,7 @@ impl World {
         let router = self.router_of(name, &process, in_memory());
         let random = self.random.lock().fork();
         let environment = Arc::new(SimEnvironment::new(self.origin, random));
+        self.proxy_clocks.lock().push(Arc::clone(&environment));
         let options = proxies::options(name, public_account);
         self.proxies
             .start(options, Router::clone(&router), environment, process);
@@ -453,6 +458,15 @@ impl World {
     #[must_use]
     pub fn clock(&self) -> Arc<SimEnvironment> {
         Arc::clone(&self.clock)
+    }
+
+    /// Advances the clocks of all machines, routers and running proxies. Sleeping that long would simulate every heartbeat.
+    pub fn skip(&self, time: Duration) {
+        let proxies = self.proxy_clocks.lock();
+        let machines = self.machines.values().map(|machine| &machine.environment);
+        for clock in machines.chain(&*proxies).chain([&self.clock]) {
+            clock.skip(time);
+        }
     }
 
     /// Runs the background jobs of every running node until `work` completes.

@@ -68,14 +68,6 @@ fn reached(world: &World, limit: AccountLimit) -> u64 {
     running.map(|running| running.node.times_reached(limit)).sum()
 }
 
-fn skip(world: &World, time: Duration) {
-    world.clock().skip(time);
-    world
-        .names()
-        .iter()
-        .for_each(|name| world.machine(name).environment.skip(time));
-}
-
 /// Appends a message of this size that differs from all others, and returns the tagged response.
 async fn append(client: &mut ImapClient, mailbox: &str, number: usize, size: usize) -> String {
     let head = format!("Subject: {number}\r\n\r\n");
@@ -121,7 +113,7 @@ async fn expunged_mail_counts_until_it_can_be_collected() {
         assert_eq!(reached(&site.world, AccountLimit::StoredBytes), 1);
         let delivered = deliver_to(&site.world, DEMO, 1, &mail("news", "text")).await;
         assert_eq!(delivered, DeliveryOutcome::Done);
-        skip(&site.world, 7 * HOUR);
+        site.world.skip(7 * HOUR);
         let session = site.world.session(DEMO, PASSWORD).await.expect("a login");
         session.upload(&vec![b'x'; size]).await.expect("refilled");
     }
@@ -306,7 +298,7 @@ async fn scripts_reach_a_limited_number_of_recipients_and_no_message_is_lost() {
         let failure = last_failure(&site.world).await.expect("a failure");
         assert!(failure.cause.contains("too much mail"), "{failure:?}");
         assert_eq!(reached(&site.world, AccountLimit::ScriptRecipients), 5);
-        skip(&site.world, HOUR);
+        site.world.skip(HOUR);
         deliver_to(&site.world, DEMO, 2, &mail("sent", "text")).await;
         site.world.with_maintenance(site.all_sent()).await;
         assert_eq!(site.smarthost.recipients().len(), 11);

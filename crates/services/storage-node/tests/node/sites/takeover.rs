@@ -1,6 +1,7 @@
 //! The second site continues alone, wherever each of its groups has stopped.
 
 mod catch_up;
+mod disasters;
 mod majority;
 mod switchover;
 

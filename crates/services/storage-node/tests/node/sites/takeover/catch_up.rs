@@ -13,7 +13,7 @@ const NEW: &str = "new@example.net";
 
 impl Disaster {
     /// Returns where each message is, by its EMAILID.
-    async fn inventory(&self) -> Vec<(EmailId, String, &'static str)> {
+    pub(super) async fn inventory(&self) -> Vec<(EmailId, String, &'static str)> {
         let mut all = Vec::new();
         for (address, _) in &self.accounts {
             let session = until("a login", async || {

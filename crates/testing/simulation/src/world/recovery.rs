@@ -1,0 +1,54 @@
+//! The steps of `facteur recover`, on a simulated machine.
+
+use mailstore::Takeover;
+use replicas::Environment;
+use storage_node::NodeBackups;
+
+use super::World;
+
+impl World {
+    /// Makes a cluster of one machine, from the data that it has. All machines must be off, and this one is off afterwards.
+    ///
+    /// # Panics
+    /// If a step fails.
+    pub async fn recover(&mut self, name: &str) {
+        assert!(self.running.is_empty(), "a recovery needs a stopped cluster");
+        let machine = self.machine(name);
+        machine.environment.begin_process(&[]);
+        let known = replicas::persisted_topology(&machine.disk.mount()).expect("a readable disk");
+        let known = known.expect("the machine knows its cluster");
+        let repository = match &machine.backup {
+            Some(backup) => backup.destination.open(known.cluster).await.ok(),
+            None => None,
+        };
+        let mut highest = known.takeover.0.max(known.epoch.0);
+        if let Some(repository) = &repository {
+            highest = highest.max(repository.takeovers().await.expect("a listing").highest().0);
+        }
+        let takeover = Takeover::after(highest, machine.environment.now());
+        let started = machine.start(&self.layout, &self.nodes, &self.network, Some(takeover));
+        let running = Box::pin(started).await.expect("the replicas start alone");
+        let replicas = &running.replicas;
+        replicas
+            .force_single_voter(takeover)
+            .await
+            .expect("a new topology");
+        running.node.renew_uid_validity().await.expect("renewed accounts");
+        replicas.finish_recovery(false, true).await.expect("open forks");
+        if let Some(repository) = repository {
+            let backups: &NodeBackups = running.node.as_ref();
+            for step in backups.compare_forks(replicas).await.expect("a comparison") {
+                replicas
+                    .commit_recovered(step)
+                    .await
+                    .expect("a recorded comparison");
+            }
+            repository
+                .record_takeover(takeover, true)
+                .await
+                .expect("a published recovery");
+        }
+        replicas.shutdown().await.expect("a clean stop");
+        self.cut_power(name).await;
+    }
+}
