@@ -1,5 +1,7 @@
 //! `facteur restore`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use futures::StreamExt;
 use mailstore::address::Address;
@@ -125,8 +127,8 @@ pub(crate) async fn run(
             outcome,
             Err(CliError::NotInBackup(_) | CliError::BackupIncomplete)
         );
-    if found_nothing && arguments.cluster.from.is_none() {
-        name_other_clusters(arguments.account.as_ref(), service, console).await?;
+    if found_nothing {
+        name_other_clusters(arguments, service, console).await?;
     }
     outcome
 }
@@ -137,6 +139,8 @@ fn verdict(restored: &[RestoreProgress]) -> Result<(), CliError> {
         .iter()
         .filter(is_part)
         .partition(|step| step.address.is_some());
+    // A catch-up reports an account once for each stage in which it fails.
+    let accounts = BTreeSet::from_iter(accounts.iter().map(|step| &step.address));
     match (accounts.len(), others.len()) {
         (0, 0) => Ok(()),
         (0, _) => Err(CliError::BackupIncomplete),
@@ -145,13 +149,25 @@ fn verdict(restored: &[RestoreProgress]) -> Result<(), CliError> {
 }
 
 /// Lists the other clusters at the destination that may have the account, for an operator who finds no backups in a new
-/// cluster.
+/// cluster, or who has taken its ID for that of the lost one.
 async fn name_other_clusters(
-    account: Option<&AccountSelector>,
+    arguments: &RestoreArguments,
     service: &dyn Backups,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    for other in service.backup_list(None, None).await?.others {
+    let account = arguments.account.as_ref();
+    let own = match (service.backup_list(None, None).await, arguments.cluster.from) {
+        (own, None) => own?,
+        (Ok(own), Some(from)) if from == own.cluster => {
+            writeln!(
+                console.errors,
+                "{from} is the ID of this cluster, not of a lost one"
+            )?;
+            own
+        }
+        (_, Some(_)) => return Ok(()),
+    };
+    for other in own.others {
         if account.is_some()
             && let Err(StoreError::Rejected(Rejection::NoSuchAccount)) =
                 service.backup_list(Some(other.cluster), account).await
