@@ -370,10 +370,7 @@ impl Administration for AccountRouter {
         if query.uid.is_some() {
             self.check_console()?;
         }
-        let is_password_shared = match self.check_password_is_own(account).await {
-            Err(error) if error == BorderError::TemporaryPassword.into() => true,
-            checked => checked.map(|()| false)?,
-        };
+        let is_password_shared = self.is_password_shared(account).await?;
         let account = self.select(account).await?;
         let mut found = self
             .at_leader(

@@ -74,14 +74,19 @@ impl AccountRouter {
 
     /// Fails if the caller acts as the owner of an account whose password a help desk knows.
     pub(crate) async fn check_password_is_own(&self, account: &AccountSelector) -> Result<(), StoreError> {
+        if self.is_password_shared(account).await? {
+            return Err(BorderError::TemporaryPassword.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the caller acts as the owner of an account whose password a help desk knows.
+    pub(crate) async fn is_password_shared(&self, account: &AccountSelector) -> Result<bool, StoreError> {
         if self.agent != Agent::Owner {
-            return Ok(());
+            return Ok(false);
         }
         let marks = self.shown(self.select(account).await?).await?.account.marks;
-        match marks.has(AccountMarks::TEMPORARY_PASSWORD) {
-            true => Err(BorderError::TemporaryPassword.into()),
-            false => Ok(()),
-        }
+        Ok(marks.has(AccountMarks::TEMPORARY_PASSWORD))
     }
 
     /// Fails if a customer would take an account out of a removal by the site, or with `is_rename` out of a suspension.

@@ -78,10 +78,11 @@ impl SupportAdministration for AccountRouter {
         query: &HistoryQuery,
     ) -> Result<History, StoreError> {
         self.check_support()?;
-        let sees_senders = match self.check_password_is_own(selector).await {
-            Err(error) if error == BorderError::TemporaryPassword.into() && query.sender.is_none() => false,
-            checked => checked.map(|()| matches!(self.agent, Agent::Site | Agent::Owner))?,
-        };
+        let is_password_shared = self.is_password_shared(selector).await?;
+        if is_password_shared && query.sender.is_some() {
+            return Err(BorderError::TemporaryPassword.into());
+        }
+        let sees_senders = !is_password_shared && matches!(self.agent, Agent::Site | Agent::Owner);
         let account = self.select(selector).await?;
         let mut history = self
             .at_leader(account, |node| async move { node.history(account, query).await })

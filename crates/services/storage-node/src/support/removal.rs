@@ -65,6 +65,14 @@ impl<'a> Remover<'a> {
             .store
             .read_account(self.account, move |rows| Ok(read::removal(rows, &id)?));
         let removal = removal.await?.unwrap_or_default();
+        tracing::info!(
+            account = %self.account,
+            messages = removal.uids.len(),
+            withheld = removal.withheld.len(),
+            may_evict = self.may_evict(),
+            failure,
+            "removed mail for an administrator"
+        );
         Ok(RemovalStep {
             messages: removal.uids.len(),
             withheld: removal.withheld.len(),
