@@ -4,7 +4,7 @@ use clap::Args;
 use mailstore::AccountId;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
-use mailstore::pasted::naming_character;
+use mailstore::pasted::{naming_character, plain_address};
 use mailstore::ports::AccountSelector;
 
 /// The account that a command operates on.
@@ -26,7 +26,7 @@ pub(crate) fn parse_new_address(text: &str) -> Result<Address, String> {
 }
 
 pub(crate) fn parse_new_alias(text: &str) -> Result<Address, String> {
-    Address::for_new_alias(text).ok_or_else(|| naming_character(
+    Address::for_new_alias(&plain_address(text)).ok_or_else(|| naming_character(
         "invalid account address: it may contain at most one @, which a host name must follow, and no spaces, \
          quotes, brackets, commas, colons, backslashes or the path segments . and ..", text))
 }
@@ -46,6 +46,6 @@ pub(crate) fn parse_domain(text: &str) -> Result<DomainName, &'static str> {
 }
 
 pub(crate) fn parse_target(text: &str) -> Result<Address, String> {
-    mailstore::forwarding::parse_target(text)
+    mailstore::forwarding::parse_target(&plain_address(text))
         .ok_or_else(|| naming_character("expected a mail address such as anna@example.org", text))
 }

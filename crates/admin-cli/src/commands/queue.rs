@@ -2,10 +2,8 @@
 
 mod salvaged;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime};
-
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::{Args, Subcommand};
 use futures::StreamExt;
@@ -181,14 +179,6 @@ async fn find(
     service.queue_list(queued.account.as_ref(), queued.filter()).await
 }
 
-/// Returns whether a message waits for the time that its sender has chosen. Other mail is due as soon as it is queued.
-fn is_scheduled(queued: &QueuedMail, now: SystemTime) -> bool {
-    queued.attempts == 0
-        && queued.last_result.is_none()
-        && queued.due > queued.created
-        && SystemTime::UNIX_EPOCH + Duration::from_millis(queued.due.0) > now
-}
-
 fn row(queued: QueuedView) -> [String; 8] {
     [
         queued.address,
@@ -255,9 +245,8 @@ async fn change(
 ) -> Result<(), CliError> {
     let found = find(queued, service).await?;
     let scheduled = AtomicUsize::new(0);
-    let now = host::now();
     let found = found.filter(|queued| {
-        let stays = matches!((change, queued), (Change::Retry, Ok(queued)) if is_scheduled(queued, now));
+        let stays = matches!((change, queued), (Change::Retry, Ok(queued)) if queued.is_scheduled);
         scheduled.fetch_add(usize::from(stays), Ordering::Relaxed);
         std::future::ready(!stays)
     });

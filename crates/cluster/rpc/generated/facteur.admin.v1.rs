@@ -918,6 +918,9 @@ pub struct QueuedMail {
     /// The smarthost's last reply, or why it was not contacted. Absent: no attempt yet, or one is in progress.
     #[prost(string, optional, tag = "9")]
     pub answer: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it waits for a time that its sender has chosen.
+    #[prost(bool, tag = "10")]
+    pub is_scheduled: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueRetryRequest {

@@ -67,7 +67,7 @@ pub use offload::{
 };
 pub use outgoing::{
     has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count,
-    outgoing_queue,
+    outgoing_queue, scheduled_bytes,
 };
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub(crate) use removals::single_removals;

@@ -2122,6 +2122,8 @@ pub struct QueuedMail {
     pub due: u64,
     #[prost(string, optional, tag = "9")]
     pub answer: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "10")]
+    pub is_scheduled: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TeamCopy {

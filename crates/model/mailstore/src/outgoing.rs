@@ -273,6 +273,8 @@ pub struct QueuedMail {
     pub due: Timestamp,
     /// The smarthost's last reply, or why it was not contacted.
     pub last_result: Option<String>,
+    /// Whether it waits for a time that its sender has chosen.
+    pub is_scheduled: bool,
 }
 
 /// Filters a queue listing. Unset fields match everything.

@@ -100,7 +100,7 @@ async fn edit_forward(
     let change = forwarding::TargetChange {
         replaces: false,
         added: input::targets("add", &edit.add, FORWARD_TARGETS_MAX)?,
-        removed: input::targets("remove", &edit.remove, FORWARD_TARGETS_MAX)?,
+        removed: input::stored_targets("remove", &edit.remove, FORWARD_TARGETS_MAX)?,
     };
     ports
         .forward_change(&changeable(ports, account).await?, change, edit.keep_copy)

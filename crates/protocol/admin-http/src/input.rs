@@ -10,7 +10,7 @@ use http_server::READ_TIMEOUT;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingError, Targets, parse_target};
-use mailstore::pasted::naming_character;
+use mailstore::pasted::{naming_character, plain_address};
 use mailstore::ports::{AccountPage, AccountSelector, SecretChange};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection};
@@ -205,12 +205,12 @@ pub(crate) fn account(text: &str) -> Result<AccountSelector, Problem> {
 
 /// Parses an address that is to be assigned.
 pub(crate) fn new_address(field: &str, text: &str) -> Result<Address, Problem> {
-    with_domain(field, text, Address::for_new_account(text))
+    with_domain(field, text, Address::for_new_account(&plain_address(text)))
 }
 
 /// Parses an alias that is to be added.
 pub(crate) fn new_alias(text: &str) -> Result<Address, Problem> {
-    with_domain("alias", text, Address::for_new_alias(text))
+    with_domain("alias", text, Address::for_new_alias(&plain_address(text)))
 }
 
 fn with_domain(field: &str, text: &str, address: Option<Address>) -> Result<Address, Problem> {
@@ -245,8 +245,14 @@ pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<S
     }
 }
 
-/// Parses the targets of a team address or a forward.
+/// Parses the new targets of a team address or a forward, which somebody may have pasted.
 pub(crate) fn targets(field: &str, texts: &[String], count_max: usize) -> Result<Targets, Problem> {
+    let plain = Vec::from_iter(texts.iter().map(|text| plain_address(text)));
+    stored_targets(field, &plain, count_max)
+}
+
+/// Parses targets as the server lists them.
+pub(crate) fn stored_targets(field: &str, texts: &[String], count_max: usize) -> Result<Targets, Problem> {
     if texts.len() > count_max {
         return Err(Rejection::from(ForwardingError::TooManyTargets).into());
     }

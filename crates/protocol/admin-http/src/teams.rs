@@ -175,7 +175,7 @@ async fn update_team(
 ) -> Result<Json<Team>, Problem> {
     let (team, removed) = (
         input::account(&path.team)?,
-        input::targets("remove", &update.remove, TEAM_TARGETS_MAX)?,
+        input::stored_targets("remove", &update.remove, TEAM_TARGETS_MAX)?,
     );
     let replaced = input::targets(
         "targets",

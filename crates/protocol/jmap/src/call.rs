@@ -34,6 +34,8 @@ pub(crate) struct Call<'a> {
     pub(crate) may_have_changed: bool,
     /// By how much the commands of the request have raised the account's modification sequence.
     pub(crate) own_steps: u64,
+    /// Whether the request has failed to create an Email. It may have been meant to replace a draft that a later call destroys.
+    pub(crate) keeps_drafts: bool,
     /// The response of a call that the current one has made.
     pub(crate) implicit_response: Option<(&'static str, Value)>,
 }
@@ -52,6 +54,7 @@ impl<'a> Call<'a> {
             created_ids,
             may_have_changed: false,
             own_steps: 0,
+            keeps_drafts: false,
             implicit_response: None,
         }
     }

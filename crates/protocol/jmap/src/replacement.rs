@@ -1,5 +1,5 @@
 //! Some webmail destroys a draft in one call, and creates its successor in a neighbouring one. The two run as one, so that a
-//! refused creation loses no draft.
+//! refused creation loses no draft. Neither does a destruction that comes later in the request.
 
 use serde_json::Value;
 
@@ -24,6 +24,17 @@ fn replaces(creation: &Arguments, destruction: &Arguments) -> bool {
     let destroyed = destruction.get("destroy").and_then(Value::as_array);
     created.is_some_and(|new| new.len() == 1)
         && matches!(destroyed.map(Vec::as_slice), Some([Value::String(id)]) if !id.starts_with('#'))
+}
+
+/// Returns whether a call is to create Emails.
+pub(crate) fn creates_emails(name: &str, arguments: &Arguments) -> bool {
+    let has = |argument: &str| arguments.get(argument).is_some_and(|value| !value.is_null());
+    name == "Email/import" || (name == METHOD && (has("create") || has("#create")))
+}
+
+/// Returns whether the response to such a call reports anything but success.
+pub(crate) fn has_refusal(name: &str, response: &Value) -> bool {
+    name == "error" || !response["notCreated"].is_null()
 }
 
 /// Takes the response to the second call out of that to both. An error applies to each.

@@ -98,9 +98,11 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
             arguments.extend(more);
             id
         });
+        let creates_emails = replacement::creates_emails(&name, &arguments);
         for (name, mut response) in
             Box::pin(run(&mut call, (&name, arguments), &method_responses, until)).await
         {
+            call.keeps_drafts |= creates_emails && replacement::has_refusal(name, &response);
             let second = partner_id.clone().map(|id| {
                 (
                     name.to_owned(),

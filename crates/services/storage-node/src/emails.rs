@@ -376,11 +376,35 @@ impl Node {
         }
         // Scheduled mail is charged when it is due. By then the budget may have refilled.
         let delay = submission.label.as_ref().and_then(delay);
+        if let (Some(_), Some(quota)) = (delay, info.account.limits.storage_bytes) {
+            self.check_room_to_schedule(caller, submission, quota).await?;
+        }
         let refusal = self
             .store
             .admit_submission(caller.owner, submission.recipients.len(), delay.is_some())
             .await?;
         Ok(refusal.filter(|refusal| *refusal != SendRefusal::Budget || delay < Some(BUDGET_PERIOD)))
+    }
+
+    /// Scheduled mail has its own allowance, as large as the quota, because a full account can still send, and webmail
+    /// schedules every message in order to offer "undo".
+    async fn check_room_to_schedule(
+        &self,
+        caller: &Caller,
+        submission: &Submission,
+        quota: u64,
+    ) -> Result<(), StoreError> {
+        let scheduled = self
+            .store
+            .read_messages(caller.owner, u64::MAX, |rows| Ok(read::scheduled_bytes(rows)?))
+            .await?;
+        if scheduled + u64::from(submission.content.size) <= quota {
+            return Ok(());
+        }
+        tracing::info!(account = %caller.owner, scheduled, quota, "refused to schedule a user's message");
+        Err(StoreError::limit(
+            "scheduled mail would exceed the size of the quota; cancel some, or send this message now",
+        ))
     }
 }
 

@@ -29,7 +29,7 @@ messages! {
     (AccountSelector, OutgoingNumber, QueueRemoval) [(account, number, QueueRemoval { report, discard })]
         => QueueRemoveRequest { account, number, report, discard };
     QueuedMail => QueuedMail {
-        account, address, number, sender, recipients, created, attempts, due, last_result => answer,
+        account, address, number, sender, recipients, created, attempts, due, last_result => answer, is_scheduled,
     };
 }
 

@@ -11,6 +11,7 @@ use crate::layout::{key, outgoing as rows_of_mail};
 use crate::rows::ReadRows;
 use mailstore::BlobId;
 use mailstore::error::DecodeError;
+use mailstore::message::DeliveryContent;
 use mailstore::outgoing::{Outgoing, OutgoingNumber, OutgoingQueue, Route};
 use mailstore::time::Timestamp;
 
@@ -86,6 +87,25 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
         oldest,
         waiting: outgoing_count(rows)?,
     }))
+}
+
+/// Returns the total size of the queued messages that a user has scheduled, in bytes.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn scheduled_bytes(rows: &dyn ReadRows) -> Result<u64, ReadError> {
+    let mut bytes = 0;
+    scan(rows, &key::all_outgoing(), &mut |_, value| {
+        let mail = rows_of_mail::decode(value)?.mail;
+        if mail.hold_until().is_some() {
+            bytes += match &mail.content {
+                DeliveryContent::Stored(stored) => u64::from(stored.size),
+                DeliveryContent::Inline(content) => content.len() as u64,
+            };
+        }
+        Ok(true)
+    })?;
+    Ok(bytes)
 }
 
 /// Returns the oldest `count` entries queued after `after`, or from the start if it is `None`.

@@ -160,7 +160,7 @@ impl TryFrom<proto::OutgoingMail> for OutgoingMail {
 
 messages! {
     QueuedMail => QueuedMail {
-        account, address, number, sender, recipients, created, attempts, due, last_result => answer,
+        account, address, number, sender, recipients, created, attempts, due, last_result => answer, is_scheduled,
     };
 }
 

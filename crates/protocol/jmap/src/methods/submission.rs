@@ -12,7 +12,7 @@ use mailstore::address::comparison_key;
 use mailstore::emails::edit::Edits;
 use mailstore::emails::{Profile, Selection, SendRefusal, Submission};
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::pasted::{naming_character, plain_address};
+use mailstore::pasted::{is_typographic, naming_character, plain_address};
 use mailstore::support::SubmissionLabel;
 use mailstore::time::Timestamp;
 use serde::Deserialize;
@@ -325,7 +325,7 @@ fn route(
     identity: String,
 ) -> Result<(String, Vec<String>), SetError> {
     let is_from_header = envelope.is_none();
-    let (sender, mut recipients) = match envelope {
+    let (sender, typed) = match envelope {
         Some(Envelope { mail_from, rcpt_to }) => {
             if rcpt_to
                 .iter()
@@ -339,10 +339,7 @@ fn route(
             }
             (
                 mail_from.email,
-                rcpt_to
-                    .into_iter()
-                    .map(|path| email::split_mailbox(&plain_address(&path.email)).1.to_owned())
-                    .collect(),
+                rcpt_to.into_iter().map(|path| path.email).collect(),
             )
         }
         None => (
@@ -350,9 +347,12 @@ fn route(
             RECIPIENT_FIELDS.map(|field| addresses(message, field)).concat(),
         ),
     };
+    let plain = |text: &String| email::split_mailbox(&plain_address(text)).1.to_owned();
+    let mut recipients = Vec::from_iter(typed.iter().map(plain));
     let mut seen = HashSet::new();
     recipients.retain(|address| seen.insert(comparison_key(address)));
-    let invalid = Vec::from_iter(recipients.iter().filter(|address| !is_address(address)));
+    let is_invalid = |address: &&String| !is_address(address) || address.contains(is_typographic);
+    let invalid = Vec::from_iter(recipients.iter().filter(is_invalid));
     match recipients.len() {
         0 => Err(SetError::bare("noRecipients")),
         count if count > RECIPIENTS_MAX => {

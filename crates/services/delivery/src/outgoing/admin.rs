@@ -109,6 +109,7 @@ impl Outbox {
                     account,
                     address: address.clone(),
                     number: outgoing.number,
+                    is_scheduled: outgoing.mail.earliest(now) > now,
                     sender: outgoing.mail.sender,
                     recipients: outgoing
                         .mail

@@ -49,6 +49,7 @@ fn queued() -> QueuedMail {
         attempts: 2,
         due: Timestamp(3),
         last_result: Some("450 later".to_owned()),
+        is_scheduled: true,
     }
 }
 

@@ -119,10 +119,10 @@ pub fn fallback() -> impl Strategy<Value = Fallback> {
 pub fn queued_mail() -> impl Strategy<Value = QueuedMail> {
     let place = (account_id(), address(), any::<u64>().prop_map(OutgoingNumber));
     let envelope = (text(), vec(text(), 0..3));
-    let attempts = (time(), any::<u32>(), time(), option::of(text()));
+    let attempts = (time(), any::<u32>(), time(), option::of(text()), any::<bool>());
     (place, envelope, attempts).prop_map(|(place, (sender, recipients), attempts)| {
         let (account, address, number) = place;
-        let (created, attempts, due, answer) = attempts;
+        let (created, attempts, due, answer, is_scheduled) = attempts;
         QueuedMail {
             account,
             address,
@@ -133,6 +133,7 @@ pub fn queued_mail() -> impl Strategy<Value = QueuedMail> {
             attempts,
             due,
             last_result: answer,
+            is_scheduled,
         }
     })
 }

@@ -20,6 +20,7 @@ pub(in crate::methods) async fn set(call: &mut Call<'_>, arguments: Arguments) -
     let request = Set::parse(call, arguments)?;
     let outcome = Outcome::begin(call, request.if_in_state).await?;
     let mut records = Records::default();
+    records.edits.keeps_drafts = call.keeps_drafts;
     for (name, mut record) in request.create {
         let new = Box::pin(create::composed(call, &mut record)).await;
         records.create(name, outcome.response.of_record(new)?);

@@ -59,6 +59,34 @@ async fn replacement_is_charged_its_net_size() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn refused_creation_keeps_the_draft_that_a_later_call_destroys() {
+    let mut site = Site::new(1).await;
+    let draft = site.user.draft(json!({ "subject": "the only copy" })).await;
+    let lost_upload = json!({ "blobId": "gone", "mailboxIds": { site.user.mailbox("Sent").await: true } });
+    for creation in [
+        ("Email/set", json!({ "create": { "d": { "mailboxIds": {} } } })),
+        ("Email/set", json!({ "create": { "d": {} }, "ifInState": "old" })),
+        ("Email/import", json!({ "emails": { "d": lost_upload } })),
+    ] {
+        let calls = vec![
+            creation,
+            (
+                "EmailSubmission/set",
+                json!({ "create": { "s": { "emailId": "#d" } } }),
+            ),
+            ("Email/set", json!({ "destroy": [draft] })),
+        ];
+        let responses = site.user.0.calls(calls).await.expect("responses");
+        assert_eq!(
+            responses[2]["notDestroyed"][&draft]["type"], "forbidden",
+            "{responses:?}"
+        );
+    }
+    let alone = site.user.ok("Email/set", json!({ "destroy": [draft] })).await;
+    assert_eq!(alone["destroyed"], json!([draft]));
+}
+
 /// Cases 253 and 254.
 #[tokio::test(start_paused = true)]
 async fn old_versions_keep_their_attachments_and_stay_deleted() {

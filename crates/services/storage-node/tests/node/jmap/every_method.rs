@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use mailstore::ports::{Administration, SecretChange};
 use serde_json::{Value, json};
+use simulation::{BucketState, SimBucket};
 use tokio::time::sleep;
 
 use super::{Site, User, text};
+use crate::offload::{claimed, enable, offload_all};
 use crate::support::{DEMO, PASSWORD, by_address};
 
 /// The methods that need no storage.
@@ -114,6 +116,30 @@ async fn repeated_and_odd_ids_are_answered_at_once_and_once() {
             );
         }
     }
+}
+
+/// Case 257.
+#[tokio::test(start_paused = true)]
+async fn search_in_a_slow_bucket_outlasts_the_deadline_of_other_calls() {
+    const MESSAGES: usize = 88;
+    let bucket = SimBucket::new(1);
+    let mut site = Site::adjusted(1, true, |world| {
+        let name = world.names()[0].clone();
+        enable(&mut world.machine_mut(&name).options, &bucket);
+    })
+    .await;
+    claimed(&site.world).await;
+    for number in 0..MESSAGES {
+        site.user
+            .import(&format!("Subject: {number}\r\n\r\nneedle\r\n"))
+            .await;
+        assert!(offload_all(&site.world).await > 0);
+    }
+    bucket.set_state(BucketState::Slow);
+    let began = tokio::time::Instant::now();
+    let found = site.user.query(json!({ "filter": { "body": "needle" } })).await;
+    assert_eq!(found.len(), MESSAGES);
+    assert!(began.elapsed() > Duration::from_secs(40), "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use mailstore::account::QuotaLimits;
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::ports::{Administration, ScriptAdministration, SecretChange, SupportAdministration};
 use serde_json::{Value, json};
@@ -19,6 +20,10 @@ impl User {
     /// Submits a message to users of example.net, and returns the response.
     async fn offer(&mut self, users: &[&str], parameters: Value) -> Value {
         let email = self.import(&format!("From: {DEMO}\r\n\r\ntext\r\n")).await;
+        self.offer_email(&email, users, &parameters).await
+    }
+
+    async fn offer_email(&mut self, email: &str, users: &[&str], parameters: &Value) -> Value {
         let identity = self.ok("Identity/get", json!({})).await["list"][0]["id"].take();
         let to = Vec::from_iter(
             users
@@ -81,7 +86,9 @@ async fn record_follows_each_recipient_and_lasts_a_day() {
         json!({ "delivered": "no", "displayed": "unknown", "smtpReply": "550 5.1.1 no" })
     );
     for (hours, change) in [(23, "updated"), (2, "destroyed")] {
-        sleep(Duration::from_hours(hours)).await;
+        site.world.skip(Duration::from_hours(hours));
+        // The proxy ends the session whose token has expired.
+        sleep(15 * MINUTE).await;
         site.user.schedule(&["ada"], 0).await;
         assert_eq!(
             site.user.ok("EmailSubmission/changes", since("newState")).await[change],
@@ -106,6 +113,7 @@ async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
         .try_collect()
         .await
         .expect("entries");
+    assert!(queue[0].is_scheduled);
     router
         .queue_retry(&by_address(DEMO), queue[0].number)
         .await
@@ -146,6 +154,32 @@ async fn budget_is_charged_when_mail_is_due() {
     assert_eq!(site.user.submission_record(&late).await["undoStatus"], "pending");
     sleep(30 * MINUTE).await;
     assert_eq!(site.smarthost.taken().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_mail_takes_no_more_space_than_the_quota() {
+    let mut site = Site::new(1).await;
+    let limits = QuotaLimits {
+        storage_bytes: Some(250_000),
+        ..QuotaLimits::default()
+    };
+    let router = site.world.router();
+    router
+        .account_set_limits(&by_address(DEMO), limits.into())
+        .await
+        .expect("a quota");
+    let message = format!("From: {DEMO}\r\n\r\n{}", "12345678\r\n".repeat(10_000));
+    let email = site.user.import(&message).await;
+    let later = json!({ "HOLDFOR": "3600" });
+    let first = site.user.offer_email(&email, &["ada"], &later).await;
+    let mut outcomes = Vec::new();
+    for parameters in [&later, &later, &Value::Null] {
+        let mut response = site.user.offer_email(&email, &["ada"], parameters).await;
+        outcomes.push(response["notCreated"]["s"]["type"].take());
+    }
+    assert_eq!(outcomes, [Value::Null, json!("overQuota"), Value::Null]);
+    site.user.cancel(&text(&first["created"]["s"]["id"])).await;
+    assert!(site.user.offer_email(&email, &["ada"], &later).await["created"].is_object());
 }
 
 #[tokio::test(start_paused = true)]

@@ -73,6 +73,7 @@ async fn pasted_recipient_gets_the_mail() {
     for typed in [
         "\u{202d}ada@example.net\u{202c}",
         "ada＠example。net",
+        "ａｄａ@example.net，",
         "ada@example.net\u{200b}\u{a0}",
     ] {
         let draft = site
@@ -82,7 +83,28 @@ async fn pasted_recipient_gets_the_mail() {
         assert_eq!(site.user.submit(&draft, Value::Null).await, Value::Null);
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(site.smarthost.recipients(), ["ada@example.net"; 3]);
+    assert_eq!(site.smarthost.recipients(), ["ada@example.net"; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn recipient_with_punctuation_is_corrected_or_refused() {
+    let mut site = Site::new(1).await;
+    for (typed, refusal) in [
+        ("jean–luc@my—host.example", None),
+        ("ada@example.net，bob@example.net", Some("invalid")),
+        ("«ada@example.net»", Some("invalidRecipients")),
+        ("ada…@example.net", Some("invalidRecipients")),
+    ] {
+        let composed = json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }] });
+        let imported = format!("From: {DEMO}\r\nTo: <{typed}>\r\n\r\n");
+        for email in [site.user.draft(composed).await, site.user.import(&imported).await] {
+            let error = site.user.submit(&email, Value::Null).await;
+            let is_expected = refusal.map_or(error.is_null(), |kind| error.to_string().contains(kind));
+            assert!(is_expected, "{typed}: {error}");
+        }
+    }
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(site.smarthost.recipients(), ["jean-luc@my-host.example"; 2]);
 }
 
 #[tokio::test(start_paused = true)]
