@@ -1,11 +1,13 @@
 //! Calls that go to all nodes or all groups, and combine their responses.
 
-use futures::StreamExt;
+use std::sync::Arc;
+
 use mailstore::ids::SessionId;
 use mailstore::ports::{AccountSelector, BoxStream, NodeStatus, SessionInfo, TextIndexStatus};
 use mailstore::query::AccountInfo;
 use mailstore::{GroupId, StoreError};
 
+use crate::listing::Listing;
 use crate::retry::is_no_response;
 use crate::router::Router;
 
@@ -13,22 +15,12 @@ impl Router {
     /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
     #[must_use]
     pub fn accounts_and_teams(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
-        let router = self.clone();
-        let groups = self
-            .groups()
-            .into_iter()
-            .map(move |group| (router.clone(), group));
-        let lists = futures::stream::iter(groups).then(|(router, group)| async move {
-            let list = router.at_leader(group, |node| async move { node.accounts(group).await });
-            match list.await {
-                Ok(list) => list,
-                Err(error) => {
-                    tracing::warn!(group = group.0, %error, "failed to list the accounts of a group");
-                    futures::stream::iter([Err(error)]).boxed()
-                }
-            }
-        });
-        lists.flatten().boxed()
+        self.list_groups(Listing {
+            subject: "accounts",
+            concurrency: 1,
+            position: |info: &AccountInfo| (info.account.id.slot(), info.account.id),
+            list: Arc::new(|node, group| Box::pin(async move { node.accounts(group).await })),
+        })
     }
 
     /// Lists the sessions of one account or of all, on the nodes that respond.

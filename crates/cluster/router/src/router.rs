@@ -412,6 +412,10 @@ impl Router {
         self.routes().layout.slots().groups()
     }
 
+    pub(crate) fn slots(&self) -> topology::SlotMap {
+        self.routes().layout.slots().clone()
+    }
+
     /// Resolves a destination to its current group.
     #[must_use]
     pub fn group_at(&self, destination: impl Into<Destination>) -> GroupId {

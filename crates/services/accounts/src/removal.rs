@@ -121,31 +121,15 @@ impl AccountRouter {
         let accounts = match scope {
             AccountScope::Account(account) => stream::iter([Ok(self.stored_account(account).await?)]).boxed(),
             AccountScope::Domain(name, page) => self.domain_accounts(name, *page).await?,
-            AccountScope::Site => self.all_accounts(),
+            AccountScope::Site => self
+                .accounts_and_teams()
+                .try_filter(|info| ready(!info.account.is_team()))
+                .boxed(),
         };
         Ok(accounts
             .map(move |listed| step_of(listed, Arc::clone(&visit)))
             .buffered(CONCURRENT_ACCOUNTS)
             .boxed())
-    }
-
-    /// Ends with an error if an account that has changed its group may have been missed in both.
-    fn all_accounts(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
-        let router = self.clone();
-        let known = move || router.topology().and_then(|topology| topology.known().get());
-        let before = known();
-        let check = async move {
-            let has_moved = before
-                .zip(known())
-                .is_some_and(|(before, now)| !now.moves.is_empty() || now.slots != before.slots);
-            has_moved.then_some(Err(StoreError::unavailable(
-                "accounts have moved between groups, and some may have been missed",
-            )))
-        };
-        self.accounts_and_teams()
-            .try_filter(|info| ready(!info.account.is_team()))
-            .chain(stream::once(check).filter_map(ready))
-            .boxed()
     }
 }
 

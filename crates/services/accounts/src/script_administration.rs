@@ -1,13 +1,15 @@
 //! Routes the administration of Sieve scripts and the outgoing queue to the responsible leader.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
 use mailstore::StoreError;
 use mailstore::command::{Command, Subject};
 use mailstore::outgoing::{OutgoingCommand, OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::ports::{AccountSelector, BoxStream, QueueScope, ScriptAdministration, ScriptDiagnostic};
 use mailstore::script::{Script, ScriptCommand, ScriptList, ScriptName};
+use router::Listing;
 
 use crate::AccountRouter;
 
@@ -88,25 +90,15 @@ impl ScriptAdministration for AccountRouter {
                 })
                 .await;
         }
-        let router = self.clone();
-        let groups = self
-            .groups()
-            .into_iter()
-            .map(move |group| (router.clone(), filter.clone(), group));
-        let lists = futures::stream::iter(groups).then(|(router, filter, group)| async move {
-            let (scope, filter) = (QueueScope::Group(group), &filter);
-            let list = router.at_leader(group, |node| async move {
-                node.queued_mail(scope, filter.clone()).await
-            });
-            match list.await {
-                Ok(list) => list,
-                Err(error) => {
-                    tracing::warn!(group = group.0, %error, "failed to list the outgoing queue of a group");
-                    futures::stream::iter([Err(error)]).boxed()
-                }
-            }
-        });
-        Ok(lists.flatten().boxed())
+        Ok(self.list_groups(Listing {
+            subject: "outgoing queue",
+            concurrency: 1,
+            position: |queued: &QueuedMail| (queued.account.slot(), (queued.account, queued.number)),
+            list: Arc::new(move |node, group| {
+                let filter = filter.clone();
+                Box::pin(async move { node.queued_mail(QueueScope::Group(group), filter).await })
+            }),
+        }))
     }
 
     async fn queue_retry(&self, account: &AccountSelector, number: OutgoingNumber) -> Result<(), StoreError> {

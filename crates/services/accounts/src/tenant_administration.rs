@@ -1,5 +1,7 @@
 //! The administration of domains and mailbox rights.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use mailstore::address::Address;
@@ -13,6 +15,7 @@ use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStr
 use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{AccountId, Rejection, StoreError};
+use router::Listing;
 
 use crate::AccountRouter;
 use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
@@ -225,17 +228,16 @@ impl AccountRouter {
 
     /// Returns the domains of all groups, ordered by name.
     pub(crate) async fn all_domains(&self) -> Result<Vec<Domain>, StoreError> {
-        let groups = self.groups().into_iter();
-        let lists: Vec<_> = groups
-            .map(|group| self.at_leader(group, move |node| async move { node.domains(group).await }))
-            .collect();
-        let mut domains = stream::iter(lists)
-            .buffer_unordered(CONCURRENT_CALLS_MAX)
-            .try_concat()
-            .await?;
+        let listed = self.list_groups(Listing {
+            subject: "domains",
+            concurrency: CONCURRENT_CALLS_MAX,
+            position: |domain: &Domain| (domain.name.id().slot(), domain.name.id()),
+            list: Arc::new(|node, group| {
+                Box::pin(async move { Ok(stream::iter(node.domains(group).await?).map(Ok).boxed()) })
+            }),
+        });
+        let mut domains: Vec<_> = listed.try_collect().await?;
         domains.sort_by(|one, other| one.name.cmp(&other.name));
-        // One whose slot moved meanwhile can be listed twice.
-        domains.dedup_by(|one, other| one.name == other.name);
         Ok(domains)
     }
 

@@ -30,6 +30,7 @@ mod hosting;
 mod imapsieve;
 mod imports;
 mod jmap;
+mod listings;
 mod login;
 mod mailboxes;
 mod messages;
