@@ -9,7 +9,7 @@ use crate::{fuzz, suites, upgrade};
 
 /// The commit of the last release.
 const LAST_RELEASE: &str = "489e196d";
-const PARTS: [&str; 3] = ["seeds", "fuzz", "upgrade"];
+const PARTS: [&str; 5] = ["seeds", "system", "deploy", "fuzz", "upgrade"];
 
 /// Runs the chosen parts, or all. A failure does not stop the later ones.
 pub fn run(root: &Path, chosen: &[&str]) -> Result<()> {
@@ -20,6 +20,12 @@ pub fn run(root: &Path, chosen: &[&str]) -> Result<()> {
     let mut outcomes = Vec::new();
     if is_chosen("seeds") {
         outcomes.push(Outcome::of(("seeds", suites::campaign_seeds(root)?)));
+    }
+    if is_chosen("system") {
+        outcomes.push(Outcome::of(("system", suites::campaign_system_tests(root)?)));
+    }
+    if is_chosen("deploy") {
+        outcomes.push(Outcome::of(("deploy", suites::campaign_deployment(root)?)));
     }
     if is_chosen("fuzz") {
         outcomes.push(Outcome::of_task("fuzz", || fuzz::all_targets(root)));

@@ -42,7 +42,7 @@ const USAGE: &str = "usage: cargo xtask <task>
   test              test every crate, a few simulated clusters and a real one; needs neither root nor system packages
   test --system     install Debian packages (as root), then run all tests of CI
   test FILTER..     build and run only these crates, test binaries or tests
-  campaign [part..] run what CI leaves out and a release needs: seeds, fuzz, upgrade
+  campaign [part..] run what CI leaves out and a release needs: seeds, system, deploy, fuzz, upgrade
   check [COMMIT]    lint, execute the manual's pages, then test the crates that have changed since COMMIT (default: HEAD)
   run [arguments..] run the `facteur` of the test build
   alerts [options..]

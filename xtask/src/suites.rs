@@ -56,6 +56,9 @@ const PAGE_FILES: [&str; 4] = [
     "tests/deploy/test_webhooks.py",
 ];
 
+/// The tests of the alert rules, which run in simulated time.
+const RULES_FILE: &str = "tests/deploy/monitoring/test_rules.py";
+
 /// The packages outside `crates/` and `xtask/`, which test and measure the server.
 const HARNESSES: [&str; 4] = [SYSTEM_TESTS, "growth", "load", "next-version"];
 /// The tests of [`quick`] among the others, as a nextest filter.
@@ -84,7 +87,7 @@ pub fn everything(root: &Path) -> Result<()> {
     let mut system = stage(root, &format!("package(cluster-tests) - ({PAGES})"), cpus() + 1)?;
     system.envs(servers);
     let rendering = rendering_files(root)?;
-    let rendering = Vec::from_iter(rendering.iter().map(String::as_str));
+    let rendering = Vec::from_iter(rendering.iter().map(String::as_str).chain([RULES_FILE]));
     let deploy = pytest(root, &["tests/deploy"], &[&rendering[..], &PAGE_FILES].concat())?;
     let chart = pytest(root, &rendering, &[])?;
     let [crates, simulation] = [UNITS, SIMULATION].map(|filter| {
@@ -97,7 +100,7 @@ pub fn everything(root: &Path) -> Result<()> {
     let background = [
         ("simulation, in the background", simulation?),
         ("crates, in the background", crates?),
-        ("chart, in the background", chart),
+        ("chart and alert rules, in the background", chart),
         ("rustdoc, in the background", rustdoc(root)?),
     ];
     let background = background.map(|(name, command)| (name, run::at_low_priority(&command)));
@@ -144,6 +147,19 @@ pub fn campaign_seeds(root: &Path) -> Result<Command> {
         "test(/^campaign::/)",
     ]);
     Ok(command)
+}
+
+/// Returns a runner for the system tests that CI leaves out.
+pub fn campaign_system_tests(root: &Path) -> Result<Command> {
+    let mut command = stage(root, "package(cluster-tests) - default()", cpus() + 1)?;
+    command.arg("--ignore-default-filter");
+    command.envs(system_test_servers(root)?);
+    Ok(command)
+}
+
+/// Returns a runner for the deployment tests that CI leaves out.
+pub fn campaign_deployment(root: &Path) -> Result<Command> {
+    pytest(root, &["-m", "long", "tests/deploy"], &[])
 }
 
 /// Executes the pages of the manual and the runbooks.
@@ -209,6 +225,8 @@ fn selected(root: &Path, selection: &Selection<'_>) -> Result<()> {
     if selection.tests.is_empty() {
         // Some crates have no tests of their own.
         command.arg("--no-tests=warn");
+    } else {
+        command.arg("--ignore-default-filter");
     }
     if selection.packages.contains(SYSTEM_TESTS) {
         command.envs(system_test_servers(root)?);

@@ -27,23 +27,9 @@ HURRY_SECONDS = 2
 ABOUT_THE_MACHINE = frozenset({"CommandLatencyBurn", "DiskFillsIn4h", "ElectionStorm", "FsyncSlow", "UsersWaiting"})
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    """Registers the marker for long tests."""
-    config.addinivalue_line("markers", "long: takes minutes; run by `cargo xtask alerts`")
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Runs the tests of the shared cluster last, so that its load slows no other test down.
-
-    Deselects long tests unless markers were selected.
-    """
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Runs the tests of the shared cluster last, so that its load slows no other test down."""
     items.sort(key=lambda item: "watched" in getattr(item, "fixturenames", ()))
-    if config.option.markexpr:
-        return
-    long = [item for item in items if item.get_closest_marker("long")]
-    if long:
-        config.hook.pytest_deselected(items=long)
-        items[:] = [item for item in items if item not in long]
 
 
 @dataclass(frozen=True)

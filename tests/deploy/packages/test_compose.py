@@ -13,6 +13,8 @@ from . import mail
 from .images import import_program
 from .podman import Podman, eventually
 
+pytestmark = pytest.mark.long
+
 PROCESSES = {"storage-1", "storage-2", "storage-3", "proxy-1", "proxy-2"}
 
 # Equivalent to `podman compose`, which delegates to this module in later versions.

@@ -23,6 +23,7 @@ def older(podman: Podman, package: Path) -> Path:
     return older
 
 
+@pytest.mark.long
 def test_lintian_is_clean(podman: Podman, package: Path) -> None:
     found = podman.run("lintian", "--allow-root", "--fail-on=none", package).stdout
     assert found == ""

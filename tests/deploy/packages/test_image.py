@@ -41,6 +41,7 @@ def test_runs_unprivileged(podman: Podman, image: str, files: Path) -> None:
     assert podman("run", "--rm", *locked, "--network=none", image, "--version").startswith("facteur ")
 
 
+@pytest.mark.long
 def test_build_is_reproducible(podman: Podman, image: str, repository: Path, program: Path, tmp_path: Path) -> None:
     build_image(podman, repository, program, tmp_path, "localhost/facteur:again")
     digests = {podman.inspect("image", name)["Digest"] for name in [image, "localhost/facteur:again"]}

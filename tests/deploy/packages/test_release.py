@@ -10,6 +10,8 @@ import pytest
 from . import debian, mail
 from .podman import Podman, eventually
 
+pytestmark = pytest.mark.long
+
 
 def make_release(podman, repository, program, out, check=True):
     command = ["cargo", "xtask", "release", "--allow-dirty", "--binary", program, "--out", out]
