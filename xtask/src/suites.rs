@@ -97,11 +97,12 @@ pub fn everything(root: &Path) -> Result<()> {
     });
     // Suites that depend on real time take turns, and mostly wait. The others use the CPU time that they leave.
     let real_time = [manual, runbooks, ("system tests", system), ("deployment", deploy)];
+    // The stages that use one CPU come first, so that none is left to run alone at the end.
     let background = [
-        ("simulation, in the background", simulation?),
-        ("crates, in the background", crates?),
         ("chart and alert rules, in the background", chart),
         ("rustdoc, in the background", rustdoc(root)?),
+        ("simulation, in the background", simulation?),
+        ("crates, in the background", crates?),
     ];
     let background = background.map(|(name, command)| (name, run::at_low_priority(&command)));
     std::thread::scope(|scope| {
