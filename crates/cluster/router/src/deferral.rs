@@ -1,4 +1,4 @@
-//! Which unknown addresses and domains may yet return from a backup. Their mail is deferred instead of refused.
+//! Which addresses and domains a backup may yet bring back, or give to others. Their mail is deferred.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,8 @@ pub struct Deferral {
     /// `None` stands for all, here and below.
     addresses: Option<BTreeSet<Address>>,
     domains: Option<BTreeSet<DomainName>>,
+    /// The addresses that may no longer belong to their holders.
+    released: Option<BTreeSet<Address>>,
     holds_backends: bool,
     /// Whether a job is going to bring the addresses back.
     is_merging: bool,
@@ -26,6 +28,7 @@ impl Default for Deferral {
         Self {
             addresses: Some(BTreeSet::new()),
             domains: Some(BTreeSet::new()),
+            released: Some(BTreeSet::new()),
             holds_backends: false,
             is_merging: false,
         }
@@ -44,13 +47,15 @@ impl Deferral {
             && (state.forks.is_empty() || state.job.is_enabled());
         let is_listed =
             !state.may_lack_accounts() || (lists_domains && awaited.domains.len() <= Awaited::DOMAINS_MAX);
+        let is_merging = state.job.is_enabled() && !state.forks.is_empty();
+        let is_first_pass = is_merging && !state.job.has_failed && awaited.addresses.is_none();
+        // All mail waits only while a pass is under way, and never for a backup that has failed.
+        let has_released_any = is_first_pass && awaited.released.len() > Awaited::RELEASED_MAX;
         Self {
-            is_merging: state.job.is_enabled() && !state.forks.is_empty() && !state.has_yielded,
+            is_merging: is_merging && !state.has_yielded,
             // The abandoned history may have cut an account over.
-            holds_backends: state.job.is_enabled()
-                && !state.forks.is_empty()
-                && !state.job.has_failed
-                && awaited.addresses.is_none(),
+            holds_backends: is_first_pass,
+            released: (!has_released_any).then_some(awaited.released),
             // A copy that has taken the backup may have created any account.
             addresses: awaited
                 .addresses
@@ -74,6 +79,15 @@ impl Deferral {
     /// Otherwise.
     pub fn check_address(&self, address: &Address) -> Result<(), StoreError> {
         self.check_addresses([address.as_str()].into_iter().flat_map(Address::candidates))
+    }
+
+    /// Checks that the backup has taken none of these addresses from its present holder. They are only read if it has taken some.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn check_holder(&self, addresses: impl IntoIterator<Item = Address>) -> Result<(), StoreError> {
+        let released = self.released.as_ref().ok_or(AWAITED)?;
+        check(!released.is_empty() && addresses.into_iter().any(|address| released.contains(&address)))
     }
 
     /// Returns whether the catch-up may give this address back to its owner, so that nobody else may take it.

@@ -659,6 +659,9 @@ pub struct Awaited {
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "3")]
     pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses that an abandoned history has taken from their holders.
+    #[prost(string, repeated, tag = "4")]
+    pub released: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What the controller and the operator have decided about the layout.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -34,6 +34,9 @@ pub struct Awaited {
     pub addresses: Option<BTreeSet<Address>>,
     /// The domains. More than [`DOMAINS_MAX`](Self::DOMAINS_MAX) stand for all.
     pub domains: BTreeSet<DomainName>,
+    /// The addresses that an abandoned history has taken from their holders, who must get no more of their mail. More than
+    /// [`RELEASED_MAX`](Self::RELEASED_MAX) stand for all.
+    pub released: BTreeSet<Address>,
 }
 
 /// A change of the [`CatchUpJob`], or of what is [`Awaited`].
@@ -56,8 +59,8 @@ pub enum CatchUpStep {
     },
     /// Records that the reports up to this pass have been shown.
     See(u64),
-    /// Adds domains that the cluster may lack.
-    AwaitDomains(BTreeSet<DomainName>),
+    /// Adds to the awaited domains and released addresses.
+    Await(Awaited),
     /// Replaces what is awaited.
     Narrow(Awaited),
 }
@@ -67,22 +70,26 @@ impl Awaited {
     pub const ADDRESSES_MAX: usize = 1_000;
     /// Likewise.
     pub const DOMAINS_MAX: usize = 10_000;
+    /// Likewise.
+    pub const RELEASED_MAX: usize = 10_000;
 
     /// Returns that nothing is awaited.
     #[must_use]
     pub fn nothing() -> Self {
         Self {
             addresses: Some(BTreeSet::new()),
-            domains: BTreeSet::new(),
+            ..Self::default()
         }
     }
 
-    /// Returns as many of these domains as have to be recorded.
-    pub fn bounded(domains: impl IntoIterator<Item = DomainName>) -> BTreeSet<DomainName> {
-        BTreeSet::from_iter(domains)
-            .into_iter()
-            .take(Self::DOMAINS_MAX + 1)
-            .collect()
+    /// Returns that any address may return, with as many of these domains and released addresses as have to be recorded.
+    #[must_use]
+    pub fn bounded(domains: BTreeSet<DomainName>, released: BTreeSet<Address>) -> Self {
+        Self {
+            addresses: None,
+            domains: domains.into_iter().take(Self::DOMAINS_MAX + 1).collect(),
+            released: released.into_iter().take(Self::RELEASED_MAX + 1).collect(),
+        }
     }
 }
 
@@ -125,8 +132,14 @@ impl CatchUpJob {
                     self.conflicts = 0;
                 }
             }
-            CatchUpStep::AwaitDomains(domains) => {
-                awaited.domains = Awaited::bounded(&awaited.domains | &domains)
+            CatchUpStep::Await(more) => {
+                *awaited = Awaited {
+                    addresses: awaited.addresses.take(),
+                    ..Awaited::bounded(
+                        &awaited.domains | &more.domains,
+                        &awaited.released | &more.released,
+                    )
+                };
             }
             CatchUpStep::Narrow(narrowed) => *awaited = narrowed,
         }

@@ -77,7 +77,7 @@ impl FeatureLevel {
     pub const RECOVERY: Self = Self::PLACEMENT;
     /// Also adds records of submissions, scheduled mail, the net size of a replaced draft, and topics within threads.
     pub const SUBMISSIONS: Self = Self::PLACEMENT;
-    /// Also adds changes of a forward, removals that evict or withhold deleted mail, and a fuller history.
+    /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, and ordered lists of accounts.
     pub const CONSOLE: Self = Self::PLACEMENT;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::PLACEMENT;

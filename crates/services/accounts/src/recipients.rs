@@ -25,6 +25,14 @@ struct Candidate<'a> {
     target: Reading<'a>,
 }
 
+impl Candidate<'_> {
+    fn spellings(self) -> impl Iterator<Item = Address> {
+        [self.sent, self.target]
+            .into_iter()
+            .flat_map(|reading| reading.spellings())
+    }
+}
+
 /// An account that has a candidate's user as its address or alias.
 #[derive(Clone, Copy)]
 struct Found<'a> {
@@ -87,6 +95,7 @@ impl AccountRouter {
                 sent: whole,
                 target: whole,
             };
+            check_holder(deferral, purpose, by.spellings())?;
             return self.accept_recipient(Found { account, by }, purpose).await;
         }
         let target = self.in_target_domain(sent).await?;
@@ -101,15 +110,13 @@ impl AccountRouter {
         let longer: Vec<_> = candidates.iter().take_while(is_longer).copied().collect();
         // A missing account would come before a shorter user, a backend, an identity source and the catch-all.
         if !local.is_some_and(|found| longer.is_empty() || found.by.sent.has_plus()) {
-            let readings = longer
-                .iter()
-                .flat_map(|candidate| [candidate.sent, candidate.target]);
+            let spellings = longer.iter().flat_map(|candidate| candidate.spellings());
             let wildcards = [sent, &target]
                 .into_iter()
                 .filter(|_| local.is_none())
                 .filter_map(EnvelopeAddress::catch_all);
             deferral
-                .check_addresses(readings.flat_map(|reading| reading.spellings()).chain(wildcards))
+                .check_addresses(spellings.chain(wildcards))
                 .map_err(temporary)?;
         }
         let found = match self.default_backend(&target) {
@@ -121,6 +128,7 @@ impl AccountRouter {
             None => self.find_in_sources(&longer).await?.or(local),
         };
         if let Some(found) = found {
+            check_holder(deferral, purpose, found.by.spellings())?;
             return self.accept_recipient(found, purpose).await;
         }
         if matches!(purpose, Purpose::Sending) {
@@ -129,6 +137,12 @@ impl AccountRouter {
         // Scripts find the detail after the first delimiter.
         let by = *candidates.last().ok_or(RecipientRefusal::Unknown)?;
         let account = self.find_catch_all([sent, &target]).await?;
+        let wildcards = [sent, &target].into_iter().filter_map(EnvelopeAddress::catch_all);
+        check_holder(
+            deferral,
+            purpose,
+            wildcards.flat_map(|any| Address::candidates(any.as_str())),
+        )?;
         let recipient = self.accept_recipient(Found { account, by }, purpose).await?;
         Ok(Recipient {
             detail: None,
@@ -361,6 +375,18 @@ impl AccountRouter {
             |node| async move { node.check_delivery(account, size).await },
         );
         Ok((None, checked.await?.passes_on))
+    }
+}
+
+/// Defers a delivery to an address that the catch-up is about to take from its holder. Users can send from it meanwhile.
+fn check_holder(
+    deferral: &Deferral,
+    purpose: Purpose,
+    spellings: impl Iterator<Item = Address>,
+) -> Result<(), RecipientRefusal> {
+    match purpose {
+        Purpose::Delivery(_) => deferral.check_holder(spellings).map_err(temporary),
+        Purpose::Sending | Purpose::Routing => Ok(()),
     }
 }
 

@@ -18,8 +18,8 @@ use topology::{
 };
 
 use crate::agent::BackupAgent;
+use crate::awaited::{new_domains, released_addresses};
 use crate::error::store_error;
-use crate::new_domains;
 use crate::node_backups::NodeBackups;
 use crate::restore::catch_up::position;
 use crate::scheduler::CONCURRENT_GROUPS_MAX;
@@ -155,8 +155,8 @@ impl NodeBackups {
     /// Opens the groups that are behind the backup after all.
     pub(crate) async fn compare_again(&self) -> Result<(), StoreError> {
         for (takeover, forks) in self.overlooked_forks().await? {
-            let domains = self.await_domains(takeover, &forks).await?;
-            for step in [BackupStep::Abandon(takeover, forks)].into_iter().chain(domains) {
+            let awaited = self.await_changes(takeover, &forks).await?;
+            for step in [BackupStep::Abandon(takeover, forks)].into_iter().chain(awaited) {
                 self.record(step).await?;
             }
         }
@@ -211,7 +211,7 @@ impl NodeBackups {
                     .into_iter()
                     .filter(|group| !behind.contains_key(group))
                     .collect();
-                steps.extend(self.await_domains(takeover, &behind).await?);
+                steps.extend(self.await_changes(takeover, &behind).await?);
                 steps.extend([
                     BackupStep::Advance(takeover, behind),
                     BackupStep::Close(takeover, complete),
@@ -221,8 +221,8 @@ impl NodeBackups {
         })
     }
 
-    /// Returns the step that defers the mail of the domains that these forks lack.
-    async fn await_domains(
+    /// Returns the step that defers the mail of the domains that these forks lack, and of the addresses that have changed hands.
+    async fn await_changes(
         &self,
         takeover: Takeover,
         forks: &Forks,
@@ -239,8 +239,16 @@ impl NodeBackups {
             .iter()
             .map(|(group, fork)| (*group, position(*fork)))
             .collect();
-        let domains = Awaited::bounded(new_domains::since(&repository, takeover, forks).await?);
-        Ok(Some(BackupStep::CatchUp(CatchUpStep::AwaitDomains(domains))))
+        let released = released_addresses(&repository, takeover, &forks).await?;
+        let domains = new_domains(&repository, takeover, forks).await?;
+        tracing::info!(
+            domains = domains.len(),
+            released_addresses = released.len(),
+            "deferring the mail of the abandoned history's new domains, and of the addresses that it has taken from their holders"
+        );
+        Ok(Some(BackupStep::CatchUp(CatchUpStep::Await(Awaited::bounded(
+            domains, released,
+        )))))
     }
 
     async fn compare(

@@ -9,6 +9,7 @@
 //! Start reading in `scheduler.rs`, or in `restore.rs`.
 
 mod agent;
+mod awaited;
 mod bodies;
 mod error;
 mod flush;
@@ -18,7 +19,6 @@ mod health;
 mod identity;
 mod lost_group;
 mod lost_site;
-mod new_domains;
 mod node_backups;
 mod requests;
 mod restore;

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use futures::{StreamExt, stream};
+use mailstore::address::Address;
+use mailstore::command::{AddressCommand, Command, Subject};
 use mailstore::log_tail::{Fingerprint, LogTail};
 use mailstore::{AccountId, Takeover};
 use mailstore_engine::read;
@@ -12,7 +15,7 @@ use crate::error::{Damage, Error, Result};
 use crate::log::SavedEntry;
 use crate::names::{Position, SegmentName, Timeline};
 use crate::reader::GroupReader;
-use crate::repository::GroupFiles;
+use crate::repository::{GroupFiles, REQUESTS_MAX};
 use crate::state::{Accounts, GroupState, StateQuery};
 
 /// The index of the fork of a group that had no command yet. Every log begins with a membership and its first leader's blank entry.
@@ -107,6 +110,35 @@ impl GroupFiles {
             Err(error) if error.is_loss() => Ok(None),
             state => state,
         }
+    }
+
+    /// Returns the addresses that a history has taken from their holders after an index, as far as its log is still there.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn released_after(&self, history: Takeover, index: u64) -> Result<BTreeSet<Address>> {
+        let lines = self.history(history.0, u64::MAX).await?.lines;
+        let mut segments = Vec::new();
+        for (line, files) in lines {
+            let later = files.segments.into_iter().filter(|name| name.last.index > index);
+            segments.extend(later.map(|name| (line, name)));
+        }
+        let reads = stream::iter(segments)
+            .map(|(line, name)| async move { self.readable_segment(line, &name).await });
+        let mut reads = reads.buffered(REQUESTS_MAX).boxed();
+        let mut released = BTreeSet::new();
+        while let Some(entries) = reads.next().await {
+            for saved in entries?.into_iter().flatten() {
+                if saved.index > index
+                    && let Subject::Address(address) = saved.subject()?
+                    && let Command::Address(AddressCommand::Release { .. }) =
+                        saved.entry()?.command.without_context()
+                {
+                    released.insert(address);
+                }
+            }
+        }
+        Ok(released)
     }
 
     /// Returns the last term of each timeline before a takeover.

@@ -105,6 +105,32 @@ fn conflicts_are_kept_until_they_have_been_shown() {
 }
 
 #[test]
+fn an_address_that_has_changed_hands_waits_for_its_new_holder() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    run_all(&server, "alias add alice% sales%; alias add alice% kept%");
+    let snapshot = take_snapshot(&mut server);
+    run_all(&server, "alias remove sales%; alias add bob% sales%");
+    back_up(&server);
+    // The job cannot begin while it cannot write its reports.
+    let reports = scratch.file(&format!("backups/clusters/{}/reports", id_of(&server)), "");
+    revert_and(&mut server, &snapshot, &scratch, |_| ());
+    back_up(&server);
+    let recipients = ["sales@example.org", "sales+tag@example.org", "kept@example.org"];
+    assert_eq!(
+        recipients.map(|to| deliver(&server, to, "early") / 100),
+        [4, 4, 2]
+    );
+    std::fs::remove_file(reports).expect("removed");
+    catch_up(&server, 0);
+    assert_eq!(deliver(&server, recipients[0], "late"), 250);
+    assert_eq!(
+        [ALICE, "bob@example.org"].map(|user| subjects(&server, user, "INBOX")),
+        [["early"], ["late"]]
+    );
+}
+
+#[test]
 fn a_restore_merges_the_history_that_the_lost_cluster_had_left_open() {
     let scratch = Scratch::new();
     let mut lost = start(&scratch);

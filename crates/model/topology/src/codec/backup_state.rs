@@ -80,10 +80,7 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
                 ..Default::default()
             }),
             CatchUpStep::See(pass) => Step::SeePass(pass),
-            CatchUpStep::AwaitDomains(domains) => Step::AwaitDomains(write_awaited(&Awaited {
-                addresses: None,
-                domains,
-            })),
+            CatchUpStep::Await(more) => Step::AwaitDomains(write_awaited(&more)),
             CatchUpStep::Narrow(awaited) => Step::Narrow(write_awaited(&awaited)),
         },
     };
@@ -113,9 +110,7 @@ pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeErr
             conflicts: job.conflicts,
         }),
         Step::SeePass(pass) => BackupStep::CatchUp(CatchUpStep::See(pass)),
-        Step::AwaitDomains(awaited) => {
-            BackupStep::CatchUp(CatchUpStep::AwaitDomains(read_awaited(&awaited).domains))
-        }
+        Step::AwaitDomains(more) => BackupStep::CatchUp(CatchUpStep::Await(read_awaited(&more))),
         Step::Narrow(awaited) => BackupStep::CatchUp(CatchUpStep::Narrow(read_awaited(&awaited))),
     })
 }
@@ -156,6 +151,7 @@ fn write_awaited(awaited: &Awaited) -> proto::Awaited {
             .iter()
             .map(|name| name.as_str().to_owned())
             .collect(),
+        released: awaited.released.iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -168,6 +164,11 @@ fn read_awaited(wire: &proto::Awaited) -> Awaited {
             .domains
             .iter()
             .filter_map(|text| DomainName::parse(text))
+            .collect(),
+        released: wire
+            .released
+            .iter()
+            .filter_map(|text| Address::parse(text))
             .collect(),
     }
 }

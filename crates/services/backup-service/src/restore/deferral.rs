@@ -9,8 +9,8 @@ use topology::{Awaited, BackupStep, CatchUpStep};
 
 use super::Restorer;
 use super::target::Target;
+use crate::awaited::{domains_of, new_domains};
 use crate::error::store_error;
-use crate::new_domains::domains_of;
 
 const STILL_DEFERRING: &str = "mail for unknown addresses stays deferred until this command succeeds, or until `facteur backup catch-up --give-up`";
 const CONCURRENT_LOOKUPS: usize = 32;
@@ -38,7 +38,7 @@ impl Restorer {
             }
         }
         for (&takeover, forks) in &forks.open {
-            saved.extend(crate::new_domains::since(&self.repository, takeover, forks.clone()).await?);
+            saved.extend(new_domains(&self.repository, takeover, forks.clone()).await?);
         }
         let lookups = stream::iter(saved).map(|name: DomainName| async move {
             let found = self.service.router.look_up_domain(&name).await?;
@@ -49,15 +49,12 @@ impl Restorer {
             .boxed()
             .try_collect()
             .await?;
-        let domains = Awaited::bounded(lacking.into_iter().flatten());
+        let awaited = Awaited::bounded(lacking.into_iter().flatten().collect(), BTreeSet::new());
         let backups = &self.service.backups;
         let step = if backups.is_catching_up() {
-            CatchUpStep::AwaitDomains(domains)
+            CatchUpStep::Await(awaited)
         } else {
-            CatchUpStep::Narrow(Awaited {
-                addresses: None,
-                domains,
-            })
+            CatchUpStep::Narrow(awaited)
         };
         backups.record_if_supported(step).await
     }

@@ -239,6 +239,7 @@ impl Restorer {
             .collect();
         backups
             .record_if_supported(CatchUpStep::Narrow(Awaited {
+                released: &state.awaited.released & &missing,
                 addresses: Some(missing),
                 domains,
             }))

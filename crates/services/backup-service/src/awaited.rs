@@ -1,15 +1,16 @@
-//! Finds the domains that only an abandoned history hosts, so that an MTA defers their mail and no other domain's.
+//! Finds the domains that only an abandoned history hosts, and the addresses that it has taken from their holders. Their mail is deferred.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use backup::{GroupState, Position, Repository};
+use mailstore::address::Address;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::{GroupId, StoreError, Takeover};
 
 use crate::error::store_error;
 
 /// Returns the domains that the groups have gained after their forks. The cluster may have some of them already.
-pub(crate) async fn since(
+pub(crate) async fn new_domains(
     repository: &Repository,
     takeover: Takeover,
     forks: BTreeMap<GroupId, Position>,
@@ -43,6 +44,29 @@ pub(crate) async fn since(
         .zip(&earlier)
         .flat_map(|(saved, earlier)| saved - earlier)
         .collect())
+}
+
+/// Returns the addresses that the groups have released after their forks: removed or moved aliases, and the old addresses of renamed or
+/// purged accounts.
+pub(crate) async fn released_addresses(
+    repository: &Repository,
+    takeover: Takeover,
+    forks: &BTreeMap<GroupId, Position>,
+) -> Result<BTreeSet<Address>, StoreError> {
+    let mut released = BTreeSet::new();
+    for (&group, fork) in forks {
+        let files = repository.group(group);
+        let histories = files.abandoned_histories(takeover, fork.term).await;
+        for history in histories.map_err(store_error)? {
+            released.extend(
+                files
+                    .released_after(history, fork.index)
+                    .await
+                    .map_err(store_error)?,
+            );
+        }
+    }
+    Ok(released)
 }
 
 /// Returns a group's hosted domains that have settings, and the domains of its accounts.
