@@ -1,7 +1,7 @@
-//! `facteur serve --demo`: a ready-to-use server with an account and sample mail.
+//! `facteur serve --demo`: a ready-to-use server with an account and sample mail, and a few customers for the console.
 //!
 //! The first start picks ports and writes them, with a few other settings, to `demo.toml` in the data directory. Later
-//! starts read that file, so they serve the same mail on the same ports and print the same banner. With `--nodes` or
+//! starts read that file, so they serve the same mail on the same ports. With `--nodes` or
 //! `--proxies` the demo is a multi-process cluster; see `demo/cluster.rs`.
 
 mod account;
@@ -11,7 +11,12 @@ mod health;
 mod mail;
 mod ports;
 mod setup;
+mod sink;
 mod size;
+mod staff_token;
+mod story;
+
+use std::path::PathBuf;
 
 use host::durable_file;
 use host::exit::{Exit, Failure, OrExit};
@@ -21,17 +26,19 @@ use server::compose::server::Server;
 
 pub use ports::ReservedPorts;
 pub use setup::prepare;
+pub use sink::start_sink;
 pub use size::DemoSize;
 
 /// Marks that the sample mail has been delivered, so that deleted mail stays deleted.
 const DELIVERED_FILE: &str = "demo-mail";
 
-/// Creates the demo account and its mail if necessary, and prints the banner with this warning.
+/// Creates the demo account and its mail if necessary, and prints the banner with this warning. `sink` is the directory
+/// that outgoing mail ends in.
 ///
 /// # Errors
 ///
 /// Fails on a storage error.
-pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure> {
+pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>) -> Result<(), Failure> {
     let (context, storage) = (server.context(), server.storage());
     let storage = storage.ok_or_else(|| Failure::new(Exit::Software, "the demo needs a storage node"))?;
     health::wait(server.addresses().admin_socket.as_deref()).await;
@@ -48,6 +55,15 @@ pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure>
             account,
         };
         mail::deliver(&destination).await?;
+        let stage = story::Stage {
+            router: &router,
+            node: &storage.node,
+            password: &password,
+        };
+        stage
+            .tell()
+            .await
+            .or_exit(Exit::Unavailable, "the demo's customers")?;
         durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
     }
     let authority = context.certificates.authority_path();
@@ -60,11 +76,16 @@ pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure>
             .copied()
             .filter(|_| context.settings.console.enabled),
     };
-    output::print(&banner::banner(
-        (addresses, pages),
-        &password,
-        authority.as_deref(),
-        context.data.path(),
+    let token = staff_token::replace(addresses.admin_socket.as_deref(), pages).await;
+    let banner = banner::Banner {
+        addresses,
+        pages,
+        password: &password,
+        token: token.as_deref(),
+        authority: authority.as_deref(),
+        data: context.data.path(),
+        sink: sink.as_deref(),
         warning,
-    ))
+    };
+    output::print(&banner.text())
 }

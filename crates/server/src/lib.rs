@@ -13,5 +13,6 @@ pub mod probes;
 mod serve;
 mod stopped;
 
+pub use admin_http::DEMO_TOKEN;
 pub use machine::Machine;
 pub use serve::{Build, Greeter, ServeOptions, UNOPTIMISED_WARNING, runtime, serve};

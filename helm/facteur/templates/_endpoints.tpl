@@ -10,6 +10,9 @@
      comma-separated text. Argument: the settings, under their released names. */}}
 {{- define "facteur.storageEndpoints" -}}
 {{- $oauth := list (dig "oauth" "keys_url" "" .) (dig "oauth" "introspection_url" "" .) -}}
+{{- if dig "console" "client_id" "" . -}}
+{{- $oauth = append $oauth (dig "oauth" "issuer" "" .) -}}
+{{- end -}}
 {{- range include "facteur.words" (dig "oauth" "other_issuers" "" .) | splitList "," -}}
 {{- $oauth = append $oauth (regexSplit "=" . 2 | last) -}}
 {{- end -}}

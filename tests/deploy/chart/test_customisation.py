@@ -129,6 +129,13 @@ def test_storage_egress_follows_the_settings(section: str, settings: Values, por
     assert added == ([expected] if ports else [])
 
 
+def test_storage_reaches_the_issuer_for_single_sign_on() -> None:
+    oauth = {"issuer": "https://id.example.org:9443", "keys_url": "https://keys.example.org/"}
+    rendered = render(merged(CLUSTER, {"settings": {"oauth": oauth, "console": {"client_id": "console"}}}))
+    rules = [policy["spec"].get("egress") for policy in rendered.of_kind("NetworkPolicy")]
+    assert [{"ports": [{"port": port, "protocol": "TCP"} for port in (443, 9443)]}] in rules
+
+
 def test_documented_files_are_mounted() -> None:
     volume, bucket = examples("Backups")
     (ldap,) = examples("Labels, environment, volumes and affinity")

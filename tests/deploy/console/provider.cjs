@@ -1,4 +1,5 @@
 // An OpenID Connect provider on loopback, which believes any name. usage: node provider.cjs CONSOLE_URL
+const { once } = require("node:events");
 const { createServer } = require("node:http");
 const { Provider } = require("oidc-provider");
 
@@ -15,20 +16,32 @@ async function interact(provider, request, response) {
   await provider.interactionFinished(request, response, { login: { accountId }, consent: { grantId: await grant.save() } });
 }
 
-const server = createServer().listen(0, "127.0.0.1", () => {
-  const issuer = `http://127.0.0.1:${server.address().port}`;
+async function listening() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  return [server, `http://127.0.0.1:${server.address().port}`];
+}
+
+// Like Google and Cognito, it redeems codes at another origin than the issuer's.
+Promise.all([listening(), listening()]).then(([[server, issuer], [tokenServer, tokenOrigin]]) => {
+  const confidential = { client_id: "confidential", client_secret: "s3cret: +/&", redirect_uris: [consoleUrl] };
   const provider = new Provider(issuer, {
-    clients: [client("console", consoleUrl), client("mail", `${issuer}/mail-client`)],
+    clients: [client("console", consoleUrl), client("mail", `${issuer}/mail-client`), confidential],
     claims: { email: ["email", "email_verified"] },
     conformIdTokenClaims: false,
     clientBasedCORS: (_context, origin) => origin === new URL(consoleUrl).origin,
     features: { devInteractions: { enabled: false } },
-    findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, email: sub, email_verified: true }) }),
+    findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, email: sub, email_verified: !sub.startsWith("unverified") }) }),
     renderError: (context, error) => { context.body = error; },
   });
+  provider.use(async (context, next) => {
+    await next();
+    if (context.oidc?.route === "discovery") context.body.token_endpoint = `${tokenOrigin}/token`;
+  });
   const serve = provider.callback();
+  tokenServer.on("request", serve);
   server.on("request", (request, response) =>
     request.url.startsWith("/interaction/") ? interact(provider, request, response) : serve(request, response),
   );
-  console.log(issuer);
+  console.log(issuer, tokenOrigin);
 });

@@ -1,16 +1,20 @@
 """The server under test, as its operator and mail programs reach it."""
 
 import imaplib
+import os
 import smtplib
 import socket
 import ssl
 import subprocess
 import tomllib
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import requests
+from monitoring.demo import START_SECONDS_MAX, wait_until
 
 ROOT = Path(__file__).resolve().parents[3]
 NODE = ROOT / "target/venv/bin/node"
@@ -32,6 +36,9 @@ class Server:
     directory: Path
     origin: str
     issuer: str
+    token_origin: str
+    """Where the provider redeems codes."""
+    banner: str = ""
     site_token: str = ""
 
     @property
@@ -96,3 +103,35 @@ class Server:
     def messages(self, address: str) -> int:
         """The number of messages in an account."""
         return int(self.call("GET", f"/accounts/{address}")["usage"]["messages"])
+
+
+@contextmanager
+def running(facteur: Path, directory: Path, further_settings: list[str]) -> Iterator[Server]:
+    """Starts a server and its identity provider."""
+    address = f"127.0.0.1:{free_port()}"
+    with ExitStack() as stack:
+        # The wheel's launcher would not pass a signal on.
+        node = subprocess.check_output([NODE, "--print", "process.execPath"], text=True).strip()
+        command = [node, Path(__file__).with_name("provider.cjs"), f"https://{address}/console"]
+        variables = os.environ | {"NODE_PATH": str(NODE_MODULES)}
+        provider = stack.enter_context(subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True))
+        stack.callback(provider.kill)
+        issuer, token_origin = next(line.split() for line in provider.stdout or () if line.startswith("http"))
+        settings = [
+            f"listen.api={address}",
+            "listen.http_trusted_proxies=127.0.0.1",
+            "limits.api_requests_per_second_max=10000",
+            f"oauth.issuer={issuer}",
+            f"oauth.keys_url={issuer}/jwks",
+            "oauth.audiences=mail",
+            *further_settings,
+        ]
+        server = Server(facteur, directory / "data", f"https://{address}", issuer, token_origin)
+        command = [facteur, "serve", "--demo", "--data-dir", server.directory, *(f"--set={one}" for one in settings)]
+        output = directory / "output"
+        process = stack.enter_context(subprocess.Popen(command, stdout=stack.enter_context(output.open("w"))))
+        stack.callback(process.kill)
+        wait_until(lambda: process.poll() is not None or "stop:" in output.read_text(), START_SECONDS_MAX, "the start")
+        server.banner = output.read_text()
+        server.site_token = server.token("tests", "site-admin")
+        yield server

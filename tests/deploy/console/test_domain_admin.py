@@ -1,5 +1,7 @@
 """A customer administers a domain."""
 
+import csv
+
 import pytest
 from playwright.sync_api import expect
 
@@ -74,7 +76,7 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     server.deliver(addresses[0])
     earlier = len(admin.requests)
     admin.press("Refresh")
-    assert [url.split(domain)[1] for url in admin.requests[earlier:]] == ["", "/accounts?limit=50"]
+    assert [url.split(domain)[1] for url in admin.requests[earlier:]] == ["", "/accounts?order=address&limit=50"]
     first = admin.main.locator("td").first.inner_text()
     admin.page.get_by_role("link", name="Next page").click()
     expect(admin.main).not_to_contain_text(first)
@@ -89,13 +91,42 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     admin.press("Undo now")
     admin.answer("Undo")
     admin.answer("Close", about="Restored 101 messages")
+    assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 102
+
+
+def test_accounts_are_sorted_ranked_and_found_by_their_beginning(admin: Visitor, server: Server, domain: str) -> None:
+    zoe, anne, ann, ben = (server.add_account(f"{name}@{domain}") for name in ("zoe", "anne", "ann", "ben"))
+    server.deliver(zoe, zoe, ben)
+    server.call("PATCH", f"/accounts/{ben}/quota", {"messages": 1})
+    server.call("POST", f"/accounts/{anne}/suspend")
+    admin.press("Refresh")
+    addresses = admin.main.locator("tbody td:first-child")
+    for order, expected in (("address", [ann, anne, ben, zoe]), ("fullest", [ben, zoe]), ("suspended", [anne])):
+        admin.page.get_by_label("Show").select_option(order)
+        admin.press("Filter")
+        expect(addresses).to_have_text(expected)
+    server.call("POST", f"/accounts/{zoe}/rename", {"address": f"anna@{domain}"})
+    admin.find("AN")
+    expect(addresses).to_have_text([ann, f"anna@{domain}", anne])
+    admin.find(domain)
     admin.tab("Usage")
-    admin.press("Add up")
-    admin.sees("in 102 messages")
+    expect(admin.main.locator(".tiles a")).to_have_text(["1", "0", "1"])
+
+
+def test_export_has_every_page_and_no_formula(admin: Visitor, server: Server, domain: str) -> None:
+    addresses = [server.add_account(f"{name}@{domain}") for name in ("-1", "=1", "zoé")]
+    admin.page.route("**/accounts?*limit=1000", lambda route: route.continue_(url=route.request.url[:-3]))
+    admin.press("Refresh")
+    with admin.page.expect_download() as download:
+        admin.press("Export CSV")
+    with download.value.path().open(encoding="utf-8-sig", newline="") as file:
+        rows = [(row["Address"], row["Messages"]) for row in csv.DictReader(file)]
+    assert rows == [(f"'{addresses[0]}", "0"), (f"'{addresses[1]}", "0"), (addresses[2], "0")]
 
 
 def test_new_customer_needs_no_shell(visitor: Visitor, server: Server) -> None:
     visitor.log_in_staff(server.site_token)
+    visitor.follow("Domains")
     visitor.press("Add domain")
     visitor.answer("Add", {"Domain": "boulangerie.example"})
     for verb in ("Suspend", "Resume"):

@@ -30,6 +30,11 @@ def test_screens_pass_the_audit(
     visitor.sees("The token is unknown")
     visitor.audit()
     visitor.log_in_staff(server.site_token)
+    visitor.sees("Storage nodes")
+    visitor.audit()
+    visitor.follow("Domains")
+    visitor.audit()
+    visitor.find("o'n")
     visitor.audit()
     visitor.find(domain)
     visitor.audit_tabs()
@@ -43,6 +48,12 @@ def test_screens_pass_the_audit(
         expect(visitor.dialog).to_contain_text(MARKUP)
         visitor.audit()
         visitor.press("Cancel")
+    visitor.log_in_user(address)
+    visitor.audit()
+    for task in visitor.main.locator(".tasks strong").all_inner_texts():
+        visitor.task(task)
+        assert visitor.page.get_by_role("alert").all_inner_texts() == []
+        visitor.audit()
 
 
 def test_read_only_role_is_offered_no_change(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
@@ -53,14 +64,30 @@ def test_read_only_role_is_offered_no_change(visitor: Visitor, server: Server, d
         visitor.sees(subject)
         for name in visitor.page.get_by_label("Sections").get_by_role("link").all_inner_texts():
             visitor.tab(name)
-            assert set(visitor.main.locator("button, [role=alert]").all_inner_texts()) <= {"Refresh", "Filter"}
+            offered = visitor.main.locator("button, [role=alert]").all_inner_texts()
+            assert set(offered) <= {"Refresh", "Filter", "Export CSV"}
     visitor.find("demo@example.org")
     visitor.sees("do not allow this request")
 
 
 def test_lost_connection_is_explained_and_keeps_the_login(visitor: Visitor, anna: str) -> None:
     visitor.log_in_user(anna)
-    for is_offline, text in ((True, "Check your connection"), (False, anna)):
-        visitor.page.context.set_offline(is_offline)
-        visitor.press("Refresh")
-        visitor.sees(text)
+    visitor.page.route("**/v1/**", lambda route: route.abort())
+    visitor.page.reload()
+    visitor.sees("Check your connection")
+    visitor.page.unroute("**/v1/**")
+    visitor.press("Refresh")
+    visitor.sees(anna)
+
+
+def test_home_page_is_for_the_site_staff_and_changes_nothing(visitor: Visitor, server: Server, domain: str) -> None:
+    visitor.log_in_staff(server.token(f"site-{domain}", "read-only"))
+    accounts = sum(one["accounts"] for one in server.call("GET", "/domains?limit=1000")["items"])
+    expect(visitor.main.locator(".tiles strong").first).to_have_text(str(accounts))
+    visitor.sees("1 node", "Disk free", "Not set up", "No group is moving")
+    expect(visitor.main).not_to_contain_text("Unknown")
+    assert visitor.main.locator("button").all_inner_texts() == ["Refresh"]
+    customer = server.token(domain, "domain-admin", "--domain", domain)
+    assert server.request(customer, "GET", "/site").status_code == 403
+    visitor.log_in_staff(customer)
+    expect(visitor.main.locator("h1")).to_have_text("Domains")

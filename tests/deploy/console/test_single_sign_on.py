@@ -2,21 +2,24 @@
 
 import base64
 import hashlib
+import re
 import time
+from pathlib import Path
 from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 import requests
 from monitoring.demo import wait_until
+from playwright.sync_api import Route, expect
 
-from .server import Server
+from .server import Server, running
 from .visitor import Visitor
 
 
 @pytest.fixture(autouse=True)
 def allow_provider(visitor: Visitor, server: Server) -> None:
     """Only these tests may reach the provider."""
-    visitor.other_origins.append(server.issuer)
+    visitor.other_origins += [server.issuer, server.token_origin]
 
 
 def authenticate(visitor: Visitor, name: str) -> None:
@@ -38,7 +41,8 @@ def test_staff_need_a_role_and_return_to_their_link(visitor: Visitor, server: Se
     server.token("carla", "help-desk", "--issuer", server.issuer, "--subject", "staff-17")
     sign_on(visitor, "staff-17")
     visitor.sees(anna, "Free up space")
-    assert visitor.page.evaluate("[location.search, sessionStorage.length, localStorage.length]") == ["", 0, 0]
+    assert visitor.page.evaluate("[location.search, sessionStorage.length, localStorage.length]") == ["", 0, 1]
+    assert f"{server.token_origin}/token" in visitor.requests
     server.call("DELETE", "/tokens/carla")
     visitor.press("Refresh")
     visitor.sees("Log in")
@@ -52,13 +56,55 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
     assert login["actor"]["protocol"] == "api"
     server.call("POST", f"/accounts/{anna}/secure", {"password": "another long password"})
     secured = time.time()
-    visitor.press("Refresh")
-    visitor.sees("the account was secured since")
+    visitor.page.reload()
+    visitor.sees("The login has ended")
     wait_until(lambda: int(time.time()) > secured, 5, "the next second, which is the unit of auth_time")
     for _ in range(2):
         sign_on(visitor, anna)
         visitor.sees(anna)
         visitor.press("Log out")
+
+
+def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, server: Server, anna: str) -> None:
+    def without_endpoints(route: Route) -> None:
+        response = route.fetch()
+        route.fulfill(response=response, body=re.sub(r'(?<=Endpoint":)"[^"]*"', "null", response.text()))
+
+    visitor.page.route(f"{server.origin}/console", without_endpoints)
+    visitor.open("/me")
+    sign_on(visitor, anna)
+    visitor.sees(anna)
+    assert f"{server.issuer}/.well-known/openid-configuration" in visitor.requests
+
+
+def test_unverified_address_is_named_as_the_cause(visitor: Visitor, server: Server, domain: str) -> None:
+    visitor.open("/me")
+    sign_on(visitor, server.add_account(f"unverified@{domain}"))
+    visitor.sees("marks this address as unverified")
+
+
+def test_provider_publishes_under_its_own_name_with_a_secret(visitor: Visitor, facteur: Path, tmp_path: Path) -> None:
+    (tmp_path / "secret").write_bytes(b"s3cret: +/&\r\n")
+    (tmp_path / "logo").write_text('<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>')
+    settings = {
+        "client_id": "confidential",
+        "client_secret_file": tmp_path / "secret",
+        "name": "Poste </script> & Fils",
+        "logo_file": tmp_path / "logo",
+        "help_url": "https://help.example.org/",
+    }
+    with running(facteur, tmp_path, [f"console.{name}={value}" for name, value in settings.items()]) as own:
+        visitor.origin = own.origin
+        visitor.other_origins.append(own.issuer)
+        visitor.open("/me")
+        sign_on(visitor, "demo@example.org")
+        visitor.sees("demo@example.org")
+        assert f"{own.origin}/console/code" in visitor.requests
+        assert "s3cret" not in visitor.page.content()
+        assert visitor.page.title() == f"demo@example.org · {settings['name']}"
+        expect(visitor.page.locator(".brand img")).to_have_js_property("naturalWidth", 7)
+        expect(visitor.page.get_by_role("link", name="Help")).to_have_attribute("href", str(settings["help_url"]))
+        visitor.audit()
 
 
 @pytest.mark.parametrize("name", ["state", "nonce", "verifier"])

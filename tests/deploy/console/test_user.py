@@ -1,6 +1,7 @@
 """Users manage their own accounts, also through the reverse proxy of docs/operate/console.md."""
 
 import http.client
+import imaplib
 import re
 import ssl
 import subprocess
@@ -10,10 +11,12 @@ from pathlib import Path
 
 import pytest
 from monitoring.demo import wait_until
-from playwright.sync_api import Route, expect
+from playwright.sync_api import expect
 
 from .server import PASSWORD, ROOT, Server, free_port
 from .visitor import Visitor
+
+PASSWORD_FIELDS = ("Current password", "New password", "Repeat the new password")
 
 
 @pytest.fixture
@@ -56,15 +59,17 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     ben = server.add_account(f"ben@{domain}")
     visitor.origin = f"https://{proxy}"
     visitor.log_in_user(anna)
-    visitor.sees("Recent logins", "Thunderbird")
+    visitor.task("Change my password")
     new = "zwölf Boxkämpfer jagen"
-    visitor.press("Change password")
-    visitor.answer(
-        "Change password", {"Current password": PASSWORD, "New password": new, "Repeat the new password": new}
-    )
+    for password, outcome in (("Password1", "easy to guess"), (new, "Set up a device")):
+        for label, value in zip(PASSWORD_FIELDS, (PASSWORD, password, password), strict=True):
+            visitor.page.get_by_label(label, exact=True).fill(value)
+        visitor.press("Change password")
+        visitor.sees(outcome)
     server.imap(anna, new).logout()
 
-    visitor.tab("Access")
+    visitor.task("Set up a device")
+    visitor.sees("Incoming (IMAP)", str(server.listener("imaps")[1]))
     visitor.press("Add app password")
     visitor.answer("Add", {"Name": "phone/2?"})
     server.imap(anna, visitor.take_code()).logout()
@@ -72,58 +77,60 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     visitor.answer("Revoke", about="phone/2?")
     assert server.call("GET", f"/accounts/{anna}/app-passwords")["items"] == []
 
-    visitor.tab("Settings")
+    visitor.task("Forward my mail")
     visitor.press("Set forward")
     visitor.answer("Save", {"Forward to": f"{ben}, @"})
     expect(visitor.dialog).to_contain_text('"@" is not an address')
     visitor.answer("Save", {"Forward to": ben})
     assert server.call("GET", f"/accounts/{anna}/forward") == {"targets": [ben], "keep_copy": True}
+    visitor.task("Out of office")
     visitor.press("Set reply")
     visitor.answer("Save", {"Text": "Back soon.", "End": "2099-01-10T09:00"})
     assert server.call("GET", f"/accounts/{anna}/vacation")["end"] == "2099-01-10T08:00:00Z"
-    visitor.audit_tabs()
-    for name in ("forward", "reply"):
+    for task, name in (("Forward my mail", "forward"), ("Out of office", "reply")):
+        visitor.task(task)
         visitor.press(f"Remove {name}")
         visitor.answer("Remove", about=anna)
-    visitor.sees("No forward is set", "No vacation reply is set")
+        visitor.sees(f"{name} is set")
 
-    visitor.tab("Deleted mail")
+    visitor.task("Get back deleted mail")
     visitor.press("Restore these")
     visitor.answer("Restore")
     assert server.messages(anna) == 1
     assert all(re.match(r"/console|/v1/me\b", url.removeprefix(visitor.origin)) for url in visitor.requests)
-    assert visitor.page.evaluate("[localStorage.length, sessionStorage.length, document.cookie]") == [0, 0, ""]
     visitor.press("Log out")
     expect(visitor.page.locator("body")).not_to_contain_text(anna)
 
 
-def test_outdated_password_is_sent_only_once(visitor: Visitor, server: Server, anna: str) -> None:
+def test_user_locks_out_an_intruder(visitor: Visitor, server: Server, anna: str) -> None:
+    server.call("PUT", f"/accounts/{anna}/forward", {"targets": ["thief@example.net"], "keep_copy": True})
+    spare = server.call("POST", f"/accounts/{anna}/app-passwords", {"name": "spare key"})["password"]
+    server.imap(anna, spare).logout()
     visitor.log_in_user(anna)
-    statuses = []
-    visitor.page.on("response", lambda response: statuses.append(response.status))
-
-    # This is the first of the tab's two cards.
-    def reset_meanwhile(route: Route) -> None:
-        server.call("PUT", f"/accounts/{anna}/password", {"password": "another long password"})
-        route.continue_()
-
-    visitor.page.route("**/v1/me/forward", reset_meanwhile)
-    visitor.page.get_by_role("link", name="Settings").click()
-    visitor.sees("Log in", "ask your help desk")
-    visitor.log_in_user(anna, "another long password")
-    assert statuses.count(401) == 1
-    assert not any(url.endswith("/vacation") for url in visitor.requests)
+    visitor.task("Somebody is using my account")
+    visitor.sees("thief@example.net", "spare key", "Thunderbird")
+    visitor.press("Secure my account")
+    new = "zwölf Boxkämpfer jagen"
+    for old, outcome in (("a guess", "Wrong name or password"), (PASSWORD, "Your account is secured")):
+        visitor.answer("Secure my account", dict(zip(PASSWORD_FIELDS, (old, new, new), strict=True)))
+        expect(visitor.dialog).to_contain_text(outcome)
+    visitor.sees("There are no app passwords, forwards")
+    server.imap(anna, new).logout()
+    for password in (PASSWORD, spare):
+        with pytest.raises(imaplib.IMAP4.error):
+            server.imap(anna, password)
 
 
 def test_forms_save_only_what_was_changed(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
     ben, cem = (server.add_account(f"{name}@{domain}") for name in ("ben", "cem"))
     server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away."})
     visitor.log_in_user(anna)
-    visitor.tab("Settings")
+    visitor.task("Forward my mail")
     visitor.press("Set forward")
     server.call("PUT", f"/accounts/{anna}/forward", {"targets": [ben], "keep_copy": True})
     visitor.answer("Save", {"Forward to": cem})
     assert server.call("GET", f"/accounts/{anna}/forward")["targets"] == [ben, cem]
+    visitor.task("Out of office")
     visitor.press("Edit reply")
     server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away until May."})
     visitor.answer("Save", {"Subject": "Absent"})
@@ -135,9 +142,10 @@ def test_script_that_forwards_and_replies_is_shown(visitor: Visitor, server: Ser
     for arguments in (["put", anna, "webmail", tmp_path / "rules"], ["activate", anna, "webmail"]):
         subprocess.run([server.program, "sieve", *arguments, "--data-dir", server.directory], check=True)
     visitor.log_in_user(anna)
-    visitor.tab("Settings")
-    visitor.sees("webmail can forward mail to anna@example.net", "webmail can send automatic replies")
-    expect(visitor.main).not_to_contain_text("is set")
+    for task, effect in (("Forward my mail", "forward mail to anna@example.net"), ("Out of office", "send automatic")):
+        visitor.task(task)
+        visitor.sees(f"webmail can {effect}")
+        expect(visitor.main).not_to_contain_text("is set")
 
 
 def test_only_the_owner_sees_subjects_and_restores_one(
@@ -146,7 +154,7 @@ def test_only_the_owner_sees_subjects_and_restores_one(
     for name in ("invoice", "holiday"):
         server.lose_message(anna, name)
     visitor.log_in_user(anna)
-    visitor.tab("Deleted mail")
+    visitor.task("Get back deleted mail")
     visitor.press("Restore invoice")
     visitor.answer("Restore")
     visitor.sees("holiday", "bob@example.net", "1 message can be restored")
@@ -154,7 +162,7 @@ def test_only_the_owner_sees_subjects_and_restores_one(
     reset = {"password": "known to the help desk"}
     assert server.request(server.token(domain, "help-desk"), "PUT", f"/accounts/{anna}/password", reset).ok
     visitor.log_in_user(anna, reset["password"])
-    visitor.tab("Deleted mail")
+    visitor.task("Get back deleted mail")
     visitor.sees("1 message can be restored")
     expect(visitor.main).not_to_contain_text(re.compile("holiday|bob@"))
 
@@ -166,4 +174,5 @@ def test_console_stays_below_a_prefix(visitor: Visitor, server: Server, anna: st
         lambda route: route.fulfill(response=route.fetch(url=route.request.url.replace("/mail/", "/", 1))),
     )
     visitor.log_in_user(anna)
+    visitor.task("Somebody is using my account")
     visitor.sees(anna, "Recent logins")

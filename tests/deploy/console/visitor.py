@@ -1,5 +1,7 @@
 """A person at the console, who finds controls by their labels."""
 
+import re
+
 from playwright.sync_api import Locator, Page, expect
 
 from .server import NODE_MODULES, PASSWORD
@@ -27,18 +29,38 @@ class Visitor:
         self.page.goto("about:blank")
         self.page.goto(f"{self.origin}/console#{path}")
 
+    def new_tab(self, path: str) -> "Visitor":
+        """Opens the console in another tab of the same browser."""
+        tab = Visitor(self.page.context.new_page(), self.origin)
+        tab.errors = self.errors
+        tab.open(path)
+        return tab
+
+    def log_in(self, path: str, values: dict[str, str]) -> None:
+        """Follows a link in a browser that is logged out, and fills in the fields with these names."""
+        if self.page.url.startswith(self.origin):
+            self.page.evaluate("localStorage.clear()")
+        self.open(path)
+        for name, value in values.items():
+            self.main.locator(f"[name={name}]").fill(value)
+        self.page.keyboard.press("Enter")
+        self.settle()
+
     def log_in_staff(self, token: str, path: str = "/staff") -> None:
         """Logs in with an API token."""
-        self.open(path)
-        self.page.get_by_label("API token").fill(token)
-        self.press("Log in")
+        self.log_in(path, {"token": token})
 
     def log_in_user(self, address: str, password: str = PASSWORD) -> None:
         """Logs in with a password."""
-        self.open("")
-        self.page.get_by_label("Email address").fill(address)
-        self.page.get_by_label("Password").fill(password)
-        self.press("Log in")
+        self.log_in("", {"address": address, "password": password})
+
+    def stored(self) -> str:
+        """All that the browser has stored for the console."""
+        return str(self.page.evaluate("JSON.stringify([localStorage, sessionStorage, document.cookie])"))
+
+    def ticket(self) -> str:
+        """The ticket of the login."""
+        return str(self.page.evaluate("JSON.parse(localStorage[`facteur.ticket ${location.origin}`]).ticket"))
 
     def settle(self) -> None:
         """Waits until the screen is loaded and no action is running."""
@@ -56,20 +78,33 @@ class Visitor:
             self.dialog.get_by_label(label, exact=True).fill(value)
         self.press(verb, self.dialog)
 
-    def take_code(self) -> str:
+    def take_code(self, close: str = "Close") -> str:
         """Returns the password or ID in the dialog, and closes that."""
         code = self.dialog.locator("code").inner_text()
-        self.press("Close")
+        self.press(close)
         return code
 
     def find(self, text: str) -> None:
         """Uses the search field."""
         self.page.get_by_role("searchbox").fill(text)
-        self.press("Find")
+        self.page.keyboard.press("Enter")
+        self.settle()
+
+    def follow(self, name: str) -> None:
+        """Follows the link that begins with a text, and waits for its screen."""
+        old = self.main.locator("h1").element_handle()
+        self.page.get_by_role("link", name=re.compile(f"^{re.escape(name)}")).first.click()
+        old.wait_for_element_state("hidden")
+        self.settle()
+
+    def task(self, name: str) -> None:
+        """Returns to a user's own page, and opens a task."""
+        self.open("/me")
+        self.follow(name)
 
     def tab(self, name: str) -> None:
         """Opens a tab of the screen."""
-        self.page.get_by_label("Sections").get_by_text(name, exact=True).click()
+        self.page.locator(".tabs").get_by_text(name, exact=True).click()
         self.page.locator(f"[aria-current]:text-is('{name}')").wait_for()
         self.settle()
 
@@ -80,7 +115,7 @@ class Visitor:
 
     def audit(self) -> None:
         """Fails if markup was inserted, the page scrolls sideways, or axe-core finds a serious violation."""
-        assert self.page.locator("img").count() == 0
+        assert self.page.locator("img:not(.brand img)").count() == 0
         assert self.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), self.page.url
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate((NODE_MODULES / "axe-core/axe.min.js").read_text())
@@ -89,7 +124,7 @@ class Visitor:
 
     def audit_tabs(self) -> None:
         """Audits every tab of the screen, none of which may show an error."""
-        for name in self.page.get_by_label("Sections").get_by_role("link").all_inner_texts():
+        for name in self.page.locator(".tabs").get_by_role("link").all_inner_texts():
             self.tab(name)
             assert self.page.get_by_role("alert").all_inner_texts() == []
             self.audit()

@@ -44,8 +44,8 @@ impl Demo {
             "admin://",
             "user: ",
             "password: ",
-            "console: https://",
-            "staff token: ",
+            "users' page: https://",
+            "outgoing mail: ",
             "curl ",
             "mutt ",
         ];
@@ -74,11 +74,32 @@ fn demo_examples_work_and_survive_restart() {
     );
     let mail = shell(&scratch, &demo.line("curl "));
     assert!(!mail.trim().is_empty(), "curl printed nothing");
+    let link = demo.line("console: https://");
+    assert_eq!(whoami(&scratch, &data, &link), "200");
     demo.stop();
     let demo = Demo::start(&scratch, &data, "second.log");
+    assert_eq!(
+        whoami(&scratch, &data, &link),
+        "401",
+        "each start replaces the token"
+    );
+    assert_eq!(whoami(&scratch, &data, &demo.line("console: https://")), "200");
     assert_eq!(demo.lines(), first);
     assert_eq!(shell(&scratch, &demo.line("curl ")), mail);
     demo.stop();
+}
+
+/// Returns the status of a request with the token in the console's link.
+fn whoami(scratch: &Scratch, data: &Path, line: &str) -> String {
+    let link = line.trim_start_matches("console: ");
+    let (origin, token) = link
+        .split_once("/console#/staff?token=")
+        .expect("a link with a token");
+    let options = format!("--cacert '{}/tls/ca.pem' --oauth2-bearer {token}", data.display());
+    shell(
+        scratch,
+        &format!("curl -s -o /dev/null -w '%{{http_code}}' {options} {origin}/v1/whoami"),
+    )
 }
 
 fn shell(scratch: &Scratch, line: &str) -> String {

@@ -56,12 +56,12 @@ impl Demo {
         names.map(|name| self.pid(name)).to_vec()
     }
 
-    /// Returns its output without PIDs.
+    /// Returns its output without PIDs and the token.
     fn lines(&self) -> Vec<String> {
         let output = self.process.output();
         let without_pid = |line: &str| match line.split_once(" pid: ") {
             Some((name, rest)) => format!("{name} {}", rest.trim_start_matches(|c: char| c.is_ascii_digit())),
-            None => line.to_owned(),
+            None => line.split("?token=").next().unwrap_or(line).to_owned(),
         };
         output.lines().map(without_pid).collect()
     }

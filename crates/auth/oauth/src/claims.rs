@@ -33,10 +33,26 @@ pub(crate) struct Claims {
 pub struct Identity {
     /// The person at the issuer.
     pub subject: String,
-    /// Their address, if the issuer speaks for one.
-    pub user: Option<Address>,
+    /// Their address, or why the issuer does not speak for one.
+    pub user: Result<Address, NoAddress>,
     /// When they last proved who they are.
     pub authenticated: Timestamp,
+    /// When the token expires, including the allowed clock skew.
+    pub expires: Timestamp,
+}
+
+/// Why a valid ID token names no user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum NoAddress {
+    /// The claim is missing, or no address.
+    #[error("the identity provider sends no address in `oauth.user_claim`")]
+    Missing,
+    /// Some issuers let users enter any address (OpenID Connect Core §5.1).
+    #[error("the identity provider marks this address as unverified (`email_verified`)")]
+    Unverified,
+    /// The issuer is confined to other domains.
+    #[error("the identity provider does not speak for this domain (`oauth.issuer_domains`)")]
+    ForeignDomain,
 }
 
 impl Claims {
@@ -46,10 +62,16 @@ impl Claims {
         self.check_audience(rules)?;
         self.check_time(rules, now)?;
         self.check_scope(rules)?;
-        // Some issuers let users enter any address, verified or not (OpenID Connect Core §5.1).
-        let is_unverified = rules.user_claim == "email" && self.is_false("email_verified");
-        let user = self.text(&rules.user_claim).filter(|_| !is_unverified);
-        user.and_then(Address::prepared).ok_or(AccessTokenFault::User)
+        self.address(rules).map_err(|_| AccessTokenFault::User)
+    }
+
+    fn address(&self, rules: &TokenRules) -> Result<Address, NoAddress> {
+        let address = self.text(&rules.user_claim).and_then(Address::prepared);
+        let address = address.ok_or(NoAddress::Missing)?;
+        if rules.user_claim == "email" && self.is_false("email_verified") {
+            return Err(NoAddress::Unverified);
+        }
+        Ok(address)
     }
 
     /// Validates the claims of an ID token for this client (OpenID Connect Core §3.1.3.7).
@@ -64,10 +86,9 @@ impl Claims {
             scope: None,
             ..rules.clone()
         };
-        let user = match self.user(&rules, now) {
-            Err(AccessTokenFault::User) => None,
-            checked => Some(checked?),
-        };
+        self.check_issuer(&rules)?;
+        self.check_audience(&rules)?;
+        self.check_time(&rules, now)?;
         // Some issuers add every client of the user to the audience of a mail client's token.
         let has_one_audience = self
             .fields
@@ -85,17 +106,18 @@ impl Claims {
             self.time(claim)?;
         }
         let subject = self.text("sub").ok_or(AccessTokenFault::Malformed)?;
+        let expires = self.time("exp")?.and_then(timestamp);
         Ok(Identity {
             subject: subject.to_owned(),
-            user,
+            user: self.address(&rules),
+            expires: expires.ok_or(AccessTokenFault::Malformed)?.after(rules.leeway),
             authenticated: self.authenticated().ok_or(AccessTokenFault::Malformed)?,
         })
     }
 
     /// Returns when the user logged in at the issuer, or else when the token was issued.
     pub(crate) fn authenticated(&self) -> Option<Timestamp> {
-        let seconds = LOGIN_TIMES.iter().find_map(|claim| self.time(claim).ok()?)?;
-        Some(Timestamp(0).after(Duration::try_from_secs_f64(seconds).ok()?))
+        timestamp(LOGIN_TIMES.iter().find_map(|claim| self.time(claim).ok()?)?)
     }
 
     fn text(&self, claim: &str) -> Option<&str> {
@@ -180,6 +202,10 @@ impl Claims {
             false => Err(AccessTokenFault::Scope),
         }
     }
+}
+
+fn timestamp(seconds: f64) -> Option<Timestamp> {
+    Some(Timestamp(0).after(Duration::try_from_secs_f64(seconds).ok()?))
 }
 
 #[cfg(test)]

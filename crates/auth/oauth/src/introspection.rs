@@ -35,7 +35,7 @@ const LOCK_STRIPES: usize = 64;
 
 /// The characters to percent-encode in a form. Four punctuation marks are exempt, because some issuers compare a
 /// password without decoding it. A space becomes `%20`, which every issuer understands, unlike `+`.
-const FORM: &AsciiSet = &NON_ALPHANUMERIC
+pub(crate) const FORM: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -124,7 +124,7 @@ impl Introspection {
 }
 
 /// Returns the `Authorization` value per RFC 6749 §2.3.1: id and secret are form-encoded first.
-fn authorization(credentials: &ClientCredentials) -> Secret<String> {
+pub(crate) fn authorization(credentials: &ClientCredentials) -> Secret<String> {
     let encoded = |text| utf8_percent_encode(text, FORM).to_string();
     let both = Secret::new(format!(
         "{}:{}",

@@ -6,7 +6,8 @@ use mailstore::address::Address;
 use mailstore::ports::AccessTokenFault;
 use sasl::{AuthError, Secret, TokenHint, TokenIssuer, TokenUser};
 
-use crate::claims::Identity;
+use crate::claims::{Identity, NoAddress};
+use crate::console::ConsoleClient;
 use crate::error::OAuthError;
 use crate::issuer::Issuer;
 use crate::jwt;
@@ -19,8 +20,8 @@ pub struct Issuers {
     pub others: Vec<Issuer>,
     /// Pairs of a domain in lower case and the URL of an issuer that speaks for its users.
     pub domains: Vec<(String, String)>,
-    /// The client ID of the web console at the main issuer.
-    pub console_client: Option<String>,
+    /// The web console's client at the main issuer.
+    pub console: Option<ConsoleClient>,
 }
 
 impl Issuers {
@@ -52,10 +53,24 @@ impl Issuers {
                     .map(|()| line("reachable"))
                     .map_err(|error| line(&error.detail()))
             });
-        join_all(probes).await.into_iter().collect()
+        let mut lines = join_all(probes)
+            .await
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?;
+        if let Some(console) = &self.console {
+            let line = |text: &str| format!("single sign-on: {text}");
+            let found = console.discover().await.map_err(|reason| line(&reason))?;
+            let redeemer = if console.is_confidential() {
+                "the server"
+            } else {
+                "the browser"
+            };
+            lines.push(line(&format!("{redeemer} redeems codes at {}", found.token)));
+        }
+        Ok(lines)
     }
 
-    /// Verifies an ID token of the main issuer for this client.
+    /// Verifies an ID token of the main issuer for the console.
     ///
     /// # Errors
     ///
@@ -63,13 +78,17 @@ impl Issuers {
     pub async fn identity(
         &self,
         token: &Secret<String>,
-        client: &str,
     ) -> Result<Result<Identity, AccessTokenFault>, OAuthError> {
-        let verified = self.main.identity(token, client).await?;
-        Ok(verified.map(|identity| Identity {
-            user: identity.user.filter(|user| self.speaks_for(&self.main, user)),
-            ..identity
-        }))
+        let Some(console) = &self.console else {
+            return Ok(Err(AccessTokenFault::Audience));
+        };
+        let mut verified = self.main.identity(token, console.id()).await?;
+        if let Ok(Identity { user, .. }) = &mut verified
+            && user.as_ref().is_ok_and(|user| !self.speaks_for(&self.main, user))
+        {
+            *user = Err(NoAddress::ForeignDomain);
+        }
+        Ok(verified)
     }
 
     fn speaks_for(&self, issuer: &Issuer, user: &Address) -> bool {
@@ -108,16 +127,13 @@ impl TokenIssuer for Issuers {
         &self,
         token: &Secret<String>,
     ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
-        let Some(client) = &self.console_client else {
-            return Ok(Err(AccessTokenFault::Audience));
-        };
         let identity = self
-            .identity(token, client)
+            .identity(token)
             .await
             .map_err(|error| self.main.unavailable(&error))?;
         Ok(identity.and_then(|identity| {
             Ok(TokenUser {
-                address: identity.user.ok_or(AccessTokenFault::User)?,
+                address: identity.user.map_err(|_| AccessTokenFault::User)?,
                 authenticated: Some(identity.authenticated),
             })
         }))

@@ -22,6 +22,7 @@ mod bearer;
 mod cache;
 mod claimed_names;
 mod codec;
+mod console_ticket;
 mod decoy;
 mod error;
 mod exchange;
@@ -47,6 +48,7 @@ pub use app_password::AppVerifier;
 pub use bearer::TokenHint;
 pub use cache::{LoginCache, LoginCacheOptions};
 pub use claimed_names::{ClaimedNames, NameRules, claimed_names};
+pub use console_ticket::{ConsoleClaims, TicketHolder};
 pub use decoy::DecoyCredentials;
 pub use error::{AuthError, ErrorKind, TokenError};
 pub use exchange::{

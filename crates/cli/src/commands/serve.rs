@@ -24,7 +24,8 @@ pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build)
         .then(|| demo::prepare(arguments, &mut ports))
         .transpose()?;
     let arguments = prepared.as_ref().unwrap_or(arguments);
-    let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, warning));
+    let sink = prepared.as_ref().map(demo::start_sink).transpose()?.flatten();
+    let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, sink.clone(), warning));
     let (own, overrides) = (arguments.clone(), serve.overrides());
     server::serve(&ServeOptions {
         build,

@@ -57,11 +57,27 @@ fn choose() -> String {
 /// Fails on a storage error.
 pub async fn ensure(router: &AccountRouter, password: &str) -> Result<AccountId, Failure> {
     let address = Address::parse(USER).expect("invariant: the demo address is valid");
-    let selector = AccountSelector::Address(address.clone());
-    match router.account_show(&selector).await {
-        Ok(info) => return Ok(info.account.id),
+    ensure_user(router, address, password)
+        .await
+        .or_exit(Exit::Unavailable, "demo account")
+}
+
+/// Returns the account with this address, creating it if necessary.
+///
+/// # Errors
+///
+/// Fails on a storage error.
+pub async fn ensure_user(
+    router: &AccountRouter,
+    address: Address,
+    password: &str,
+) -> Result<AccountId, StoreError> {
+    match router
+        .account_show(&AccountSelector::Address(address.clone()))
+        .await
+    {
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
-        Err(error) => return Err(error).or_exit(Exit::Unavailable, "demo account"),
+        found => return Ok(found?.account.id),
     }
     let add = AccountAdd {
         address,
@@ -70,10 +86,7 @@ pub async fn ensure(router: &AccountRouter, password: &str) -> Result<AccountId,
         login_rules: LoginRules::default(),
         idempotency_key: None,
     };
-    router
-        .account_add(add)
-        .await
-        .or_exit(Exit::Unavailable, "demo account")
+    router.account_add(add).await
 }
 
 #[cfg(test)]

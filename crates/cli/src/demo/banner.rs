@@ -16,55 +16,69 @@ pub struct Pages {
     pub console: Option<SocketAddr>,
 }
 
-/// Returns the banner, which is the same at every start on one data directory.
-pub fn banner(
-    (addresses, pages): (&Addresses, Pages),
-    password: &str,
-    authority: Option<&Path>,
-    data: &Path,
-    warning: Option<&str>,
-) -> String {
-    let mut addresses = addresses.abridged();
-    // Metrics come last, because few users need them.
-    let metrics = Addresses {
-        metrics: std::mem::take(&mut addresses.metrics),
-        ..Addresses::default()
-    };
-    let mut text = addresses.lines();
-    // Writing to a string cannot fail.
-    let _ = writeln!(text, "user: {USER}\npassword: {password}");
-    if let Some((address, authority)) = addresses.imaps.first().zip(authority) {
-        // mutt understands the same quotes.
-        let authority = host::shell::quoted(&authority.display().to_string());
-        let _ = writeln!(text, "{}", curl(*address, password, &authority));
-        let _ = writeln!(text, "{}", mutt(*address, password, &authority));
-    }
-    if let Some(address) = pages.console {
-        let _ = writeln!(
-            text,
-            "console: https://{address}/console (log in as the user, or with a staff token)"
-        );
-        if let (Ok(program), Some(socket)) = (std::env::current_exe(), &addresses.admin_socket) {
-            let [program, socket] = [&program, socket].map(|path| word(path.as_os_str()));
+/// What the demo prints. All but the token is the same at every start on one data directory.
+pub struct Banner<'a> {
+    pub addresses: &'a Addresses,
+    pub pages: Pages,
+    pub password: &'a str,
+    /// The secret of a site administrator's token.
+    pub token: Option<&'a str>,
+    /// The file of the CA.
+    pub authority: Option<&'a Path>,
+    pub data: &'a Path,
+    /// The directory that outgoing mail ends in.
+    pub sink: Option<&'a Path>,
+    pub warning: Option<&'a str>,
+}
+
+impl Banner<'_> {
+    pub fn text(&self) -> String {
+        let password = self.password;
+        let mut addresses = self.addresses.abridged();
+        // Metrics come last, because few users need them.
+        let metrics = Addresses {
+            metrics: std::mem::take(&mut addresses.metrics),
+            ..Addresses::default()
+        };
+        let mut text = addresses.lines();
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "user: {USER}\npassword: {password}");
+        if let Some((address, authority)) = addresses.imaps.first().zip(self.authority) {
+            // mutt understands the same quotes.
+            let authority = host::shell::quoted(&authority.display().to_string());
+            let _ = writeln!(text, "{}", curl(*address, password, &authority));
+            let _ = writeln!(text, "{}", mutt(*address, password, &authority));
+        }
+        if let Some(address) = self.pages.console {
+            // A browser sends no fragment to the server, and the page removes the token from its history.
+            let login = self
+                .token
+                .map(|token| format!("?token={token}"))
+                .unwrap_or_default();
+            let _ = writeln!(text, "console: https://{address}/console#/staff{login}");
+            let _ = writeln!(text, "users' page: https://{address}/console#/me");
+        }
+        if let Some(address) = self.pages.status {
+            let _ = writeln!(text, "status page: http://{address}/status");
+        }
+        text.push_str(&metrics.lines());
+        if let Some(sink) = self.sink {
             let _ = writeln!(
                 text,
-                "staff token: {program} token add demo --role site-admin --socket {socket}"
+                "outgoing mail: {} (forwards and vacation replies end here)",
+                sink.display()
             );
         }
+        let _ = writeln!(
+            text,
+            "data: {} (change with --data-dir or FACTEUR_DATA_DIR)\nstop: Ctrl-C",
+            self.data.display()
+        );
+        if let Some(warning) = self.warning {
+            let _ = writeln!(text, "warning: {warning}");
+        }
+        text
     }
-    if let Some(address) = pages.status {
-        let _ = writeln!(text, "status page: http://{address}/status");
-    }
-    text.push_str(&metrics.lines());
-    let _ = writeln!(
-        text,
-        "data: {} (change with --data-dir or FACTEUR_DATA_DIR)\nstop: Ctrl-C",
-        data.display()
-    );
-    if let Some(warning) = warning {
-        let _ = writeln!(text, "warning: {warning}");
-    }
-    text
 }
 
 fn curl(imaps: SocketAddr, password: &str, authority: &str) -> String {
@@ -111,14 +125,17 @@ mod tests {
             status: addresses.metrics.first().copied(),
             console: Some(both(48_443)[0]),
         };
-        let program = word(std::env::current_exe().expect("a path").as_os_str());
-        let text = banner(
-            (&addresses, pages),
-            "secret",
-            Some(Path::new("/srv/demo/tls/ca.pem")),
-            Path::new("/srv/demo"),
-            Some("slow"),
-        );
+        let banner = Banner {
+            addresses: &addresses,
+            pages,
+            password: "secret",
+            token: Some("abc"),
+            authority: Some(Path::new("/srv/demo/tls/ca.pem")),
+            data: Path::new("/srv/demo"),
+            sink: Some(Path::new("/srv/demo/outgoing")),
+            warning: Some("slow"),
+        };
+        let text = banner.text();
         let expected = [
             "imap://127.0.0.1:40143",
             "imaps://127.0.0.1:40993",
@@ -134,10 +151,11 @@ mod tests {
             "mutt -n -F /dev/null -e \"set ssl_ca_certificates_file='/srv/demo/tls/ca.pem' \
              imap_user=demo@example.org imap_pass=secret folder=imaps://127.0.0.1:40993/\" \
              -f imaps://127.0.0.1:40993/INBOX",
-            "console: https://127.0.0.1:48443/console (log in as the user, or with a staff token)",
-            &format!("staff token: {program} token add demo --role site-admin --socket /srv/demo/admin.sock"),
+            "console: https://127.0.0.1:48443/console#/staff?token=abc",
+            "users' page: https://127.0.0.1:48443/console#/me",
             "status page: http://127.0.0.1:40464/status",
             "metrics: http://127.0.0.1:40464/metrics",
+            "outgoing mail: /srv/demo/outgoing (forwards and vacation replies end here)",
             "data: /srv/demo (change with --data-dir or FACTEUR_DATA_DIR)",
             "stop: Ctrl-C",
             "warning: slow",

@@ -99,15 +99,21 @@ pub async fn deliver(destination: &Destination<'_>) -> Result<(), Failure> {
     let mut mailboxes: Vec<&str> = SAMPLES.iter().map(|(mailbox, ..)| *mailbox).collect();
     mailboxes.dedup();
     for mailbox in mailboxes {
-        let delivered = destination.deliver_to(mailbox).await;
+        let delivered = destination.deliver_to(mailbox, mailbox, &[]).await;
         delivered.or_exit(Exit::Unavailable, format_args!("sample mail for {mailbox}"))?;
     }
     Ok(())
 }
 
 impl Destination<'_> {
-    async fn deliver_to(&self, mailbox: &str) -> Result<(), StoreError> {
-        let name = MailboxName::parse(mailbox).map_err(mailstore::Rejection::from)?;
+    /// Stores the samples of `mailbox` in `target`, with further flags, unless that has mail.
+    pub async fn deliver_to(
+        &self,
+        mailbox: &str,
+        target: &str,
+        added: &[SystemFlag],
+    ) -> Result<(), StoreError> {
+        let name = MailboxName::parse(target).map_err(mailstore::Rejection::from)?;
         let tree = self.admin.account_tree(self.account).await?;
         let known = tree.entries.iter().find(|entry| entry.name == name);
         let kept = known.and_then(|entry| entry.mailbox.as_ref());
@@ -116,7 +122,7 @@ impl Destination<'_> {
         }
         let mut messages = Vec::new();
         for (_, hours, flags, text) in SAMPLES.iter().filter(|sample| sample.0 == mailbox) {
-            messages.push(self.store(*hours, flags, text).await?);
+            messages.push(self.store(*hours, &[flags, added].concat(), text).await?);
         }
         let append = MessageCommand::Append {
             mailbox: name.clone(),

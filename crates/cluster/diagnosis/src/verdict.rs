@@ -124,7 +124,7 @@ impl Diagnosis {
     }
 
     /// Returns the processes that still report.
-    pub(crate) fn running(&self) -> impl Iterator<Item = &ProcessReport> {
+    pub fn running(&self) -> impl Iterator<Item = &ProcessReport> {
         self.processes.iter().filter(|process| is_running(process))
     }
 
@@ -133,7 +133,8 @@ impl Diagnosis {
     }
 
     /// Returns the report of a storage node's process.
-    pub(crate) fn report_of(&self, node: NodeId) -> Option<&ProcessReport> {
+    #[must_use]
+    pub fn report_of(&self, node: NodeId) -> Option<&ProcessReport> {
         let name = &self.state.topology.nodes.get(&node)?.name;
         let mut reports = self.processes.iter();
         reports.find(|process| process.name == *name && process.has_role("storage"))

@@ -606,6 +606,9 @@ pub struct DomainResponse {
     /// Whether every node supports feature level 12.
     #[prost(bool, tag = "6")]
     pub has_identities: bool,
+    /// Whether every node supports feature level 14.
+    #[prost(bool, tag = "7")]
+    pub has_lists: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountsNamingRequest {
@@ -652,6 +655,8 @@ pub struct DomainMember {
     pub storage_bytes: ::core::option::Option<u64>,
     #[prost(bool, tag = "3")]
     pub team: bool,
+    #[prost(string, optional, tag = "4")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProposeRequest {
@@ -1012,6 +1017,25 @@ pub struct DomainLinksResponse {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub encoded_links: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainAddressesRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_after: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainAddressesResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_page: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainSurveyResponse {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub encoded_survey: ::core::option::Option<::prost::bytes::Bytes>,
+}
 /// Administration of the groups that one storage node leads. Called by the admin service and by other nodes.
 pub mod node_admin {
     use crate::call::Method;
@@ -1132,6 +1156,15 @@ pub mod node_admin {
         super::DomainLinksRequest,
         super::DomainLinksResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/DomainLinks");
+    /// Reads a domain's accounts in the order of their addresses.
+    pub const DOMAIN_ADDRESSES: Method<
+        super::DomainAddressesRequest,
+        super::DomainAddressesResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/DomainAddresses");
+    /// Returns what the last scan of a domain has found.
+    pub const DOMAIN_SURVEY: Method<super::DomainRequest, super::DomainSurveyResponse> = Method::new(
+        "/facteur.node.v1.NodeAdmin/DomainSurvey",
+    );
     /// Carries encoded facteur.admin.v1.AclEntry messages.
     pub const ACL_ENTRIES: Method<
         super::AccountRequest,
@@ -1796,6 +1829,9 @@ pub struct ProcessReport {
     /// The peer and the cause, while handshakes keep failing because of a certificate.
     #[prost(string, optional, tag = "24")]
     pub rejected_certificate: ::core::option::Option<::prost::alloc::string::String>,
+    /// The outgoing mail that waits in the groups that a storage node leads.
+    #[prost(uint64, optional, tag = "25")]
+    pub queued_mail: ::core::option::Option<u64>,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3011,6 +3047,13 @@ pub struct RecordRefusalRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordRefusalResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordFailedLoginRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub item: ::core::option::Option<::mailstore::support::HistoryItem>,
+}
 /// The tools of a help desk, at the leader of an account's group.
 pub mod support {
     use crate::call::Method;
@@ -3044,4 +3087,9 @@ pub mod support {
         super::RecordRefusalRequest,
         super::RecordRefusalResponse,
     > = Method::new("/facteur.node.v1.Support/RecordRefusal");
+    /// Counts a failed login that another node has decided, because it was made under another name of the account.
+    pub const RECORD_FAILED_LOGIN: Method<
+        super::RecordFailedLoginRequest,
+        super::RecordRefusalResponse,
+    > = Method::new("/facteur.node.v1.Support/RecordFailedLogin");
 }

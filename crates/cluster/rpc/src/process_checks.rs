@@ -68,6 +68,8 @@ pub struct ProcessReport {
     pub broken_links: Vec<String>,
     /// The peer and the cause, while handshakes keep failing because of a certificate.
     pub rejected_certificate: Option<String>,
+    /// The outgoing mail that waits in the groups that a storage node leads.
+    pub queued_mail: Option<u64>,
 }
 
 /// The requests that have recently waited too long for one resource.
@@ -208,7 +210,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate,
+        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

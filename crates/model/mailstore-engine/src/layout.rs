@@ -15,6 +15,8 @@
 //! | address | an address record | address commands |
 //! | domain | a domain's settings and counts | domain commands |
 //! | member, *account* | the storage quota of one of its accounts | changes of that account |
+//! | address index, and address node, *number* | a B+ tree of its accounts by address | creations, renames and removals |
+//! | survey | its totals and rankings | the daily scan |
 //! | alias link, *hash* | an alias in the domain | administration |
 //! | removed link, *account* | a removed account of the domain | administration |
 //! | aliases | the account's aliases | administration |
@@ -66,6 +68,7 @@
 //! mailbox.
 
 pub(crate) mod access_key;
+pub(crate) mod address_index;
 pub(crate) mod aliases;
 pub(crate) mod block;
 pub(crate) mod body_keys;

@@ -43,7 +43,9 @@ pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::mailboxes;
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
-pub use domain::{domain, domain_links, domain_members, named_domains};
+pub use domain::{
+    domain, domain_addresses, domain_links, domain_members, domain_survey, has_address_index, named_domains,
+};
 pub use drafts::deleted_drafts;
 pub use email_index::{each_change_row, email_index, expunged_copy, indexed_emails, indexed_mailboxes};
 pub use expiry::{expired_mailboxes, has_misdated_mail, misdated_outgoing};

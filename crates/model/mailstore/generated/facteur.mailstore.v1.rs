@@ -373,7 +373,7 @@ pub struct SetDomainPolicy {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DomainCommand {
-    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<domain_command::Kind>,
 }
 /// Nested message and enum types in `DomainCommand`.
@@ -393,6 +393,9 @@ pub mod domain_command {
         Create(super::DomainCreation),
         #[prost(message, tag = "6")]
         ChangeLinks(super::LinkChange),
+        /// From feature level 14 on.
+        #[prost(message, tag = "7")]
+        RecordSurvey(super::Survey),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -477,6 +480,9 @@ pub struct Member {
     pub storage_bytes: ::core::option::Option<u64>,
     #[prost(bool, tag = "3")]
     pub team: bool,
+    /// The local part of its address, from feature level 14 on.
+    #[prost(string, optional, tag = "4")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberChange {
@@ -533,6 +539,47 @@ pub struct LinkChange {
     pub dropped: ::prost::alloc::vec::Vec<DomainLink>,
     #[prost(uint64, tag = "3")]
     pub unchanged_since: u64,
+}
+/// An entry in a domain's index of addresses.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NamedAccount {
+    /// The local part of its address.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub account: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AddressPage {
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<NamedAccount>,
+    #[prost(bool, tag = "2")]
+    pub is_complete: bool,
+}
+/// What a scan of a domain's accounts has found.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Survey {
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(uint64, tag = "2")]
+    pub accounts: u64,
+    #[prost(uint64, tag = "3")]
+    pub storage_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub messages: u64,
+    #[prost(message, optional, tag = "5")]
+    pub fullest: ::core::option::Option<RankedAccounts>,
+    #[prost(message, optional, tag = "6")]
+    pub dormant: ::core::option::Option<RankedAccounts>,
+    #[prost(message, optional, tag = "7")]
+    pub suspended: ::core::option::Option<RankedAccounts>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RankedAccounts {
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub first: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// Changes the index from which JMAP is served, and appends to its log. From feature level 12 on.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -611,7 +658,7 @@ pub struct Secure {
     #[prost(bool, tag = "2")]
     pub is_temporary: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoveMail {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -633,13 +680,25 @@ pub struct RemoveMail {
     pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "10")]
     pub purge: bool,
-    /// Both from feature level 14 on.
+    /// These three from feature level 14 on.
     #[prost(bool, tag = "11")]
     pub may_evict: bool,
     #[prost(bool, tag = "12")]
     pub remembers_marks: bool,
+    #[prost(message, repeated, tag = "13")]
+    pub inherited: ::prost::alloc::vec::Vec<InheritedFlags>,
 }
+/// Flags that messages have taken over from their removed duplicates.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InheritedFlags {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
+    #[prost(message, optional, tag = "2")]
+    pub uids: ::core::option::Option<UidSet>,
+    #[prost(message, optional, tag = "3")]
+    pub flags: ::core::option::Option<NamedFlags>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovalRow {
     #[prost(uint64, tag = "1")]
     pub time: u64,
@@ -649,11 +708,13 @@ pub struct RemovalRow {
     pub is_hidden: bool,
     #[prost(message, optional, tag = "4")]
     pub uids: ::core::option::Option<UidSet>,
-    /// Both from feature level 14 on, and absent if empty.
+    /// These three from feature level 14 on, and absent if empty.
     #[prost(message, optional, tag = "5")]
     pub marked: ::core::option::Option<UidSet>,
     #[prost(message, optional, tag = "6")]
     pub withheld: ::core::option::Option<UidSet>,
+    #[prost(message, repeated, tag = "7")]
+    pub inherited: ::prost::alloc::vec::Vec<InheritedFlags>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HistoryRingsRow {
@@ -3751,14 +3812,14 @@ pub struct Expire {
     pub saved_before: u64,
 }
 /// An undelete command.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeletedChange {
     #[prost(oneof = "deleted_change::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<deleted_change::Kind>,
 }
 /// Nested message and enum types in `DeletedChange`.
 pub mod deleted_change {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         Keep(super::KeepDeletion),
@@ -4587,7 +4648,7 @@ pub struct DomainRow {
     pub creation: ::core::option::Option<u64>,
 }
 /// An account in the index of its domain.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberRow {
     #[prost(uint64, optional, tag = "1")]
     pub storage_bytes: ::core::option::Option<u64>,
@@ -4596,6 +4657,27 @@ pub struct MemberRow {
     pub changed: u64,
     #[prost(bool, tag = "3")]
     pub team: bool,
+    /// From feature level 14 on.
+    #[prost(string, optional, tag = "4")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The head of a domain's index of addresses, from feature level 14 on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressIndexRow {
+    #[prost(uint64, tag = "1")]
+    pub root: u64,
+    #[prost(uint64, tag = "2")]
+    pub last_node: u64,
+    #[prost(uint64, tag = "3")]
+    pub entries: u64,
+}
+/// A node of that index. A leaf has no children; otherwise each entry is the lower bound of one child.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AddressNodeRow {
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<NamedAccount>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub children: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MailboxRow {

@@ -53,6 +53,7 @@ use bytes::{Buf, Bytes};
 use prost::Message as _;
 use zeroize::Zeroizing;
 
+use crate::account_lists::{AddressPage, NamedAccount, Survey};
 use crate::address::AddressRecord;
 use crate::annotation::{Annotation, AnnotationQuery};
 use crate::command::{Command, Entry, Subject};
@@ -164,6 +165,9 @@ forms! {
     encode_address_record decode_address_record "an address record" AddressRecord => AddressRecord;
     encode_domain decode_domain "a domain" Domain => Domain;
     encode_link decode_link "a link of a domain" Link => DomainLink;
+    encode_named_account decode_named_account "an entry in an index of addresses" NamedAccount => NamedAccount;
+    encode_address_page decode_address_page "a part of an index of addresses" AddressPage => AddressPage;
+    encode_survey decode_survey "a survey of a domain" Survey => Survey;
     encode_search_program decode_search_program "a search" SearchProgram => SearchProgram;
     encode_search_result decode_search_result "the result of a search" SearchResult => SearchResult;
     encode_filter_program decode_filter_program "a FILTER request" FilterProgram => FilterProgram;

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use crate::account::{Account, AccountState, QuotaLimits, QuotaUsage};
+use crate::account_lists::Survey;
 use crate::address::{Address, split_address};
 use crate::ids::{AccountId, BlobId, Slot};
 use crate::links::LinkChange;
@@ -358,7 +359,7 @@ impl DomainPolicy {
 }
 
 /// An account in the index of its domain.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
     /// The account.
     pub account: AccountId,
@@ -366,17 +367,27 @@ pub struct Member {
     pub storage_bytes: Option<u64>,
     /// Whether it is a team address.
     pub is_team: bool,
+    /// Its name in the [index of addresses](crate::account_lists). `None` for a team address, and below feature level 14.
+    pub name: Option<String>,
 }
 
 impl Member {
+    /// Returns the entry of an account or team address with this address and quota.
+    #[must_use]
+    pub fn new(account: AccountId, address: &Address, storage_bytes: Option<u64>, is_team: bool) -> Self {
+        Self {
+            account,
+            storage_bytes,
+            is_team,
+            name: (!is_team).then(|| address.local_part().to_owned()),
+        }
+    }
+
     /// Returns the entry that an account would have with these limits.
     #[must_use]
     pub fn with_limits(account: &Account, limits: QuotaLimits) -> Self {
-        Self {
-            account: account.id,
-            storage_bytes: limits.covering(&account.usage).storage_bytes,
-            is_team: account.is_team(),
-        }
+        let storage_bytes = limits.covering(&account.usage).storage_bytes;
+        Self::new(account.id, &account.address, storage_bytes, account.is_team())
     }
 
     /// Returns the domain whose index should have this account, and the entry there.
@@ -405,6 +416,8 @@ pub enum DomainCommand {
     MarkPolicyApplied(u64),
     /// Changes the index of aliases and removed accounts.
     ChangeLinks(LinkChange),
+    /// Replaces the survey, unless the domain is missing.
+    RecordSurvey(Box<Survey>),
 }
 
 /// A change to the index of a domain.
@@ -444,6 +457,8 @@ pub struct DomainLookup {
     pub has_identities: bool,
     /// Whether the [links](crate::links) from before that have been indexed.
     pub has_links: bool,
+    /// Whether every node supports the [lists of accounts](crate::account_lists).
+    pub has_lists: bool,
     /// The domain, if it exists.
     pub domain: Option<Domain>,
 }

@@ -9,6 +9,7 @@
 #![deny(missing_docs)]
 
 pub mod account;
+pub mod account_lists;
 pub mod address;
 pub mod annotation;
 pub mod backend;

@@ -43,7 +43,7 @@ pub use session::{
     SessionNotice, SessionSubscription,
 };
 pub use support::{AccountScope, NodeSupport, SupportAdministration};
-pub use tenants::{AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
+pub use tenants::{AccountLists, AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
 
 use bytes::Bytes;
 

@@ -2,45 +2,50 @@
 
 /** @type {Record<string, string>} */
 const INVENTORY_LABELS = {
-  app_password: "App password",
-  forward: "Forward",
-  vacation: "Vacation reply",
-  active_script: "Filter script",
-  imapsieve_script: "Folder script",
-  other_script: "Other script",
-  imapsieve_events: "Pending script runs",
-  grant: "Shared folder",
-  urlauth_key: "Message links",
-  identity: "Sender identity",
-  queued_mail: "Queued mail",
+  app_password: t`App password`,
+  forward: t`Forward`,
+  vacation: t`Out-of-office reply`,
+  active_script: t`Filter script`,
+  imapsieve_script: t`Folder script`,
+  other_script: t`Other script`,
+  imapsieve_events: t`Pending script runs`,
+  grant: t`Shared folder`,
+  urlauth_key: t`Message links`,
+  identity: t`Sender identity`,
+  queued_mail: t`Queued mail`,
 };
 
 /** @param {Inventory} inventory */
 function inventoryList({ items, omitted }) {
-  const list = table(items, "There are no app passwords, forwards, filters or shared folders.", (item) => ({
-    Kind: box("unbroken", INVENTORY_LABELS[item.kind] ?? item.kind),
-    Details: [
+  const list = table(items, t`There are no app passwords, forwards, filters or shared folders.`, (item) => ({
+    [t`Kind`]: box("unbroken", INVENTORY_LABELS[item.kind] ?? item.kind),
+    [t`Details`]: [
       joined(
         item.name,
         item.mailbox,
         item.count !== null && formatCount(item.count),
-        item.targets.length > 0 && `to ${item.targets.join(", ")}`,
+        item.targets.length > 0 && t`to ${item.targets.map(serverDetail).join(", ")}`,
       ),
-      aside(joined(item.detail, item.unknown_targets && "It may also send to addresses that are not shown.")),
+      aside(
+        joined(
+          ["forward", "queued_mail"].includes(item.kind) ? serverDetail(item.detail) : item.detail,
+          item.unknown_targets && t`It may also send to addresses that are not shown.`,
+        ),
+      ),
     ],
   }));
-  return [list, omitted > 0 && hint(`And ${formatCount(omitted)} more.`)];
+  return [list, omitted > 0 && hint(t`And ${formatCount(omitted)} more.`)];
 }
 
 /** @param {Account} account @param {number?} limit */
 function editSendingLimit(account, limit) {
   ask({
-    title: `Sending limit of ${account.address}`,
-    text: "Leave it empty for the site's limit, or enter 0 for none. Saving also refills the account's budget.",
-    fields: optionalField("Recipients per hour", "most", { type: "number", min: "0", value: limit?.toString() }),
-    verb: "Save",
+    title: t`Sending limit of ${account.address}`,
+    text: t`Leave it empty for the site's limit, or enter 0 for none. Saving also refills the account's budget.`,
+    fields: optionalField(t`Recipients per hour`, "most", { type: "number", min: "0", value: limit?.toString() }),
+    verb: t`Save`,
     action: ({ most }) => call("PUT", accountPath(account, "sending-limit"), { recipients_per_hour: most ? Number(most) : null }),
-    done: "Saved the sending limit.",
+    done: t`Saved the sending limit.`,
   });
 }
 
@@ -50,13 +55,17 @@ async function inventoryCard(account) {
   const inventory = await get(accountPath(account, "inventory"));
   const limit = inventory.recipients_per_hour;
   return card(
-    "Inventory",
-    may("site") && button("Set sending limit", () => editSendingLimit(account, limit)),
-    hint("Everything that keeps working after a change of the password."),
+    t`Inventory`,
+    may("site") && button(t`Set sending limit`, () => editSendingLimit(account, limit)),
+    hint(t`Everything that keeps working after a change of the password.`),
     inventoryList(inventory),
     limit !== null &&
-      hint(limit ? `The account may send to ${counted(limit, "recipient")} an hour.` : "The account has no sending limit."),
-    inventory.secured && hint("Last secured on ", moment(inventory.secured), "."),
+      hint(
+        limit
+          ? t`The account may send to ${counted(limit, t`recipient|recipients`)} an hour.`
+          : t`The account has no sending limit.`,
+      ),
+    inventory.secured && hint(rich`Last secured on ${moment(inventory.secured)}.`),
   );
 }
 
@@ -64,16 +73,16 @@ async function inventoryCard(account) {
 function protocolSwitch(account, protocol) {
   if (!may(["pop3", "submission"].includes(protocol) ? "support" : "provision")) return null;
   const isOn = account.protocols[protocol];
-  const wanted = isOn ? "off" : "on";
+  const verb = isOn ? t`Switch off` : t`Switch on`;
   const label = PROTOCOLS[protocol];
-  return rowButton(`Switch ${wanted}`, label, () =>
+  return rowButton(verb, label, () =>
     ask({
-      title: `Switch ${label} ${wanted} for ${account.address}?`,
-      text: "This ends the account's sessions.",
-      verb: `Switch ${wanted}`,
+      title: isOn ? t`Switch ${label} off for ${account.address}?` : t`Switch ${label} on for ${account.address}?`,
+      text: t`This ends the account's sessions.`,
+      verb,
       isDestructive: isOn,
       action: () => call("PATCH", accountPath(account, "protocols"), { [protocol]: !isOn }),
-      done: `${label} is ${wanted}.`,
+      done: isOn ? t`${label} is off.` : t`${label} is on.`,
     }),
   );
 }
@@ -81,43 +90,37 @@ function protocolSwitch(account, protocol) {
 /** @param {Account} account */
 function protocolsCard(account) {
   const list = table(Object.keys(PROTOCOLS), "", (name) => ({
-    Protocol: PROTOCOLS[name],
-    State: account.protocols[name] ? badge("ok", "On") : badge("warning", "Off"),
-    Action: protocolSwitch(account, name),
+    [t`Protocol`]: PROTOCOLS[name],
+    [t`State`]: account.protocols[name] ? badge("ok", t`On`) : badge("warning", t`Off`),
+    [ACTION]: protocolSwitch(account, name),
   }));
-  return card("Protocols", null, list);
+  return card(t`Protocols`, null, list);
 }
 
 /** @param {Account} account @param {MailSession} [session] All if left out. */
 function endSessions(account, session) {
-  const text = "A program that knows the password can log in again.";
-  if (!session)
-    return askToDelete(
-      "End",
-      `all sessions of ${account.address}`,
-      text,
-      accountPath(account, "sessions"),
-      "Ended all sessions.",
-    );
-  const object = `the session of ${account.address} from ${session.client}`;
-  askToDelete("End", object, text, accountPath(account, "sessions", session.id), "Ended the session.");
+  const text = t`A program that knows the password can log in again.`;
+  const path = accountPath(account, "sessions");
+  if (!session) return askToDelete(t`End all sessions of ${account.address}?`, t`Disconnect`, text, path, t`Ended all sessions.`);
+  const title = t`End the session of ${account.address} from ${session.client}?`;
+  askToDelete(title, t`Disconnect`, text, path + pathOf(session.id), t`Ended the session.`);
 }
 
 /** @param {Account} account */
 async function sessionsCard(account) {
   /** @type {Page<MailSession>} */
   const { items } = await get(accountPath(account, "sessions"));
-  const list = table(items, "No program is connected.", (session) => ({
-    Client: session.client,
-    Protocol: protocolName(session.protocol),
-    "Master user": session.master,
-    Since: moment(session.since),
-    Action: may("support") && rowButton("End", `the session from ${session.client}`, () => endSessions(account, session)),
+  const list = table(items, t`No program is connected.`, (session) => ({
+    [t`Client`]: session.client,
+    [t`Protocol`]: protocolName(session.protocol),
+    [t`Master user`]: session.master,
+    [t`Since`]: moment(session.since),
+    [ACTION]: may("support") && rowButton(t`Disconnect`, session.client, () => endSessions(account, session)),
   }));
-  return card("Sessions", may("support") && items.length > 0 && button("End all sessions", () => endSessions(account)), list);
+  return card(t`Sessions`, may("support") && items.length > 0 && button(t`End all sessions`, () => endSessions(account)), list);
 }
 
 /** @param {Account} account */
 function accessTab(account) {
-  return loaded(!isOwner() && sessionsCard(account), appPasswordsCard(account), mayOrOwns("support") && inventoryCard(account));
+  return loaded(sessionsCard(account), appPasswordsCard(account), may("support") && inventoryCard(account));
 }

@@ -1,9 +1,13 @@
-// Calls the REST API with the credentials of the login, which exist only in memory.
+// Calls the REST API with the ticket of the login.
 
-/** @typedef {{authorization: string, name: string, role: string, domains: string[], queue: Promise<unknown>}} Login */
+/** @typedef {{ticket: string, name: string, role: string, domains: string[]}} Login */
 /** @typedef {Record<string, string | null | undefined>} Query */
+/** @typedef {{issuer: string, clientId: string, hasSecret: boolean, authorizationEndpoint: string?, tokenEndpoint: string?}} Provider */
 
-/** @type {{selfService: boolean, issuer: string?, clientId: string?}} */
+/**
+ * @type {{selfService: boolean, isDemo: boolean, name: string, logo: string?, helpUrl: string?, provider: Provider?,
+ *   servers: {protocol: string, host: string, port: number, starttls: boolean}[]}}
+ */
 const SITE = JSON.parse(byId("site").textContent);
 /** A reverse proxy may publish `/console` and `/v1` under a common prefix. */
 const BASE_URL = location.origin + location.pathname.replace(/(\/console)?\/?$/, "");
@@ -20,22 +24,24 @@ const ROLES = {
 
 /** What to do about an error, by its code. @type {Record<string, string>} */
 const REMEDIES = {
-  account_removed: "Search for its address to restore it.",
-  address_taken: "Choose another address, or search for this one to see who has it.",
-  app_password_exists: "Choose another name, or revoke the old one first.",
-  expired_token: "Ask your administrator for a new token.",
-  forbidden: "Ask your administrator if you need this.",
-  invalid: "Check what you entered.",
-  invalid_token: "Ask your administrator if this happens again.",
-  limit_reached: "Remove what is no longer needed, or ask your administrator to raise the limit.",
-  no_such_account: "Search for its whole address.",
-  no_such_domain: "Check the spelling. To find an account, enter its whole address.",
-  not_offered: "Ask your administrator if you need this.",
-  temporary_password: "Change the password first.",
-  throttled: "Wait a minute, and try again.",
-  unavailable: "Try again in a moment, and tell your administrator if it lasts.",
-  weak_password: "Try several unrelated words.",
-  wrong_password: "Check what you typed, or ask your help desk for a new password.",
+  account_removed: t`Search for its address to restore it.`,
+  address_taken: t`Choose another address, or search for this one to see who has it.`,
+  app_password_exists: t`Choose another name, or revoke the old one first.`,
+  expired_token: t`Ask your administrator for a new token.`,
+  forbidden: t`Ask your administrator if you need this.`,
+  invalid: t`Check what you entered.`,
+  invalid_token: t`Ask your administrator if this happens again.`,
+  limit_reached: t`Remove what is no longer needed, or ask your administrator to raise the limit.`,
+  login_ended: t`It has expired, or the password or token has changed. Log in again.`,
+  no_address: t`Tell your administrator.`,
+  no_such_account: t`Search for its whole address.`,
+  no_such_domain: t`Check the spelling. To find an account, enter its whole address.`,
+  not_offered: t`Ask your administrator if you need this.`,
+  temporary_password: t`Change the password first.`,
+  throttled: t`Wait a minute, and try again.`,
+  unavailable: t`Try again in a moment, and tell your administrator if it lasts.`,
+  weak_password: t`Try several unrelated words.`,
+  wrong_password: t`Check what you typed, or ask your help desk for a new password.`,
 };
 
 /** An error response (RFC 9457). */
@@ -43,8 +49,12 @@ class Problem extends Error {
   /** @param {number} status @param {string} code @param {string} detail */
   constructor(status, code, detail) {
     // The API names the JSON field, which people do not see.
-    const cause = detail.replace(/^`\w+\[(\d+)\]`/, (_, index) => `entry ${Number(index) + 1}`).replace(/^`\w+` is/, "that is");
+    const [, entry] = detail.match(/^`\w+\[(\d+)\]`/) ?? [];
+    const english = detail.replace(/^`\w+(\[\d+\])?` is/, "that is");
+    const cause = serverText(english) ?? t`the server has refused this (${english})`;
     super(`${capitalised(cause).replace(/\.$/, "")}. ${REMEDIES[code] ?? ""}`.trim());
+    /** The position of the faulty value in a list. */
+    this.entry = entry === undefined ? null : Number(entry);
     this.status = status;
     this.code = code;
   }
@@ -57,6 +67,10 @@ function may(need) {
 
 function isOwner() {
   return current.login?.role === "owner";
+}
+
+function isSiteStaff() {
+  return !isOwner() && current.login?.domains.length === 0;
 }
 
 /** @param {keyof typeof ROLES} need */
@@ -87,15 +101,15 @@ function basic(user, password) {
 
 /** @param {Record<string, string>} headers @param {string} method @param {string} path @param {object} [body] */
 async function send(headers, method, path, body) {
-  const response = await fetch(`${BASE_URL}/v1${path}`, {
+  const response = await fetch(BASE_URL + path, {
     method,
     headers: body ? { ...headers, "content-type": "application/json" } : headers,
     body: JSON.stringify(body),
     // Otherwise a 401 opens the browser's own password dialog.
     credentials: "omit",
   }).catch(() => {
-    const outcome = method === "GET" ? "" : " The change may have been made.";
-    throw new Error(`The server did not respond.${outcome} Check your connection, and try again.`);
+    const outcome = method !== "GET" && !path.endsWith("/ticket") && t`The change may have been made.`;
+    throw new Error(sentences(t`The server did not respond.`, outcome, t`Check your connection, and try again.`));
   });
   if (response.ok) return response.status === 204 ? null : response.json();
   // A reverse proxy's errors are not JSON.
@@ -105,25 +119,18 @@ async function send(headers, method, path, body) {
 
 /** @param {Login?} login @returns {asserts login is Login} */
 function checkCurrent(login) {
-  if (!login || login !== current.login) throw new Error("You are logged out. Log in again.");
+  if (!login || login.ticket !== current.login?.ticket) throw new Error(t`You are logged out. Log in again.`);
 }
 
 /** Sends a request as the person who is logged in. @param {string} method @param {string} path @param {object} [body] */
-function call(method, path, body) {
+async function call(method, path, body) {
   const login = current.login;
   checkCurrent(login);
-  const attempt = async () => {
-    checkCurrent(login);
-    const result = await send({ authorization: login.authorization }, method, path, body).catch((error) => {
-      if (error.status === 401 && login === current.login) logOut(error);
-      throw error;
-    });
-    checkCurrent(login);
-    return result;
-  };
-  // Requests take turns, so that outdated credentials fail only once: fail2ban counts each failure.
-  const result = login.queue.then(attempt);
-  login.queue = result.catch(() => {});
+  const result = await send({ authorization: `Ticket ${login.ticket}` }, method, `/v1${path}`, body).catch((error) => {
+    if (error.code === "login_ended" && login.ticket === current.login?.ticket) logOut(error);
+    throw error;
+  });
+  checkCurrent(login);
   return result;
 }
 

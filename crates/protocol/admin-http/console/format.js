@@ -2,30 +2,54 @@
 
 const GIB = 2 ** 30;
 const DAY_MS = 86_400_000;
-const TIME_FORMAT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const TIME_FORMAT = new Intl.DateTimeFormat(LOCALE, { dateStyle: "medium", timeStyle: "short" });
 /** @type {Record<string, string>} */
-const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: "ManageSieve", submission: "Sending" };
+const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: "ManageSieve", submission: t`Sending` };
 
 /** @param {string} name */
 function protocolName(name) {
-  return PROTOCOLS[name] ?? { jmap: "JMAP", lmtp: "LMTP", api: "Console or API", passwd: "Console or API" }[name] ?? name;
+  const others = { jmap: "JMAP", lmtp: "LMTP", api: t`Console or API`, passwd: t`Console or API`, command: t`Command line` };
+  return { ...others, ...PROTOCOLS }[name] ?? name;
 }
 
 /** @param {number} count */
 function formatCount(count) {
-  return count.toLocaleString();
+  return count.toLocaleString(LOCALE);
 }
 
-/** @param {number} count @param {string} noun */
-function counted(count, noun) {
-  return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
+/** @param {number} percent */
+function formatPercent(percent) {
+  return (percent / 100).toLocaleString(LOCALE, { style: "percent" });
 }
 
 /** @param {number} bytes */
 function formatSize(bytes) {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+  const units = t`B KiB MiB GiB TiB PiB EiB`.split(" ");
   const power = Math.floor(Math.log2(Math.max(bytes, 1)) / 10);
-  return `${(bytes / 1024 ** power).toLocaleString(undefined, { maximumFractionDigits: 1 })}\u00a0${units[power]}`;
+  return `${(bytes / 1024 ** power).toLocaleString(LOCALE, { maximumFractionDigits: 1 })}\u00a0${units[power]}`;
+}
+
+/** Chooses the largest unit of which there are at least two. @param {number} seconds */
+function inBestUnit(seconds) {
+  const units = /** @type {const} */ ([
+    ["day", 86_400],
+    ["hour", 3600],
+    ["minute", 60],
+  ]);
+  const [unit, length] = units.find(([, length]) => seconds >= 2 * length) ?? /** @type {const} */ (["second", 1]);
+  return { unit, amount: Math.floor(seconds / length) };
+}
+
+/** @param {number} seconds */
+function formatSpan(seconds) {
+  const { unit, amount } = inBestUnit(seconds);
+  return amount.toLocaleString(LOCALE, { style: "unit", unit, unitDisplay: "long" });
+}
+
+/** @param {number} seconds */
+function formatAge(seconds) {
+  const { unit, amount } = inBestUnit(seconds);
+  return new Intl.RelativeTimeFormat(LOCALE).format(-amount, unit);
 }
 
 /** @param {string} time */
@@ -35,7 +59,7 @@ function moment(time) {
 
 /** For times that are only accurate to a day. @param {string?} time */
 function day(time) {
-  return time ? new Date(time).toLocaleDateString(undefined, { dateStyle: "medium" }) : "None recorded";
+  return time ? new Date(time).toLocaleDateString(LOCALE, { dateStyle: "medium" }) : t`None recorded`;
 }
 
 /** Returns the value for a `datetime-local` field. @param {string | number | null | undefined} time */
@@ -58,6 +82,11 @@ function capitalised(text) {
 /** @param {(string | false | null)[]} parts */
 function joined(...parts) {
   return parts.filter(Boolean).join(" · ");
+}
+
+/** @param {(string | false | null)[]} parts */
+function sentences(...parts) {
+  return parts.filter(Boolean).join(" ");
 }
 
 /** @param {string} text */

@@ -1,6 +1,10 @@
 // Fields, forms and dialogs.
 
 /** @typedef {Record<string, string>} Values */
+/**
+ * @typedef {{text?: string, fields?: Content, verb: string, isDestructive?: boolean, action: (values: Values) => Promise<unknown>,
+ *   done?: string}} Change
+ */
 
 /** @param {string} label @param {HTMLElement} control @param {string} help */
 function labelled(label, control, help = "") {
@@ -39,6 +43,12 @@ function checkbox(label, name, checked) {
   return element("label", { class: "row" }, element("input", { type: "checkbox", name, checked }), label);
 }
 
+/** @param {string} label @param {string} name @param {Record<string, string>} labels By value. @param {string} [chosen] */
+function choice(label, name, labels, chosen) {
+  const options = Object.entries(labels).map(([value, text]) => element("option", { value, selected: value === chosen }, text));
+  return labelled(label, element("select", { name }, options));
+}
+
 /** @param {HTMLFormElement} form @param {(values: Values) => unknown} action */
 function onSubmit(form, action) {
   form.addEventListener("submit", (event) => {
@@ -50,7 +60,7 @@ function onSubmit(form, action) {
 
 /** A form that keeps its values in the location. @param {Content[]} fields */
 function filterForm(...fields) {
-  const form = element("form", { class: "row filters" }, ...fields, element("button", {}, "Filter"));
+  const form = element("form", { class: "row filters" }, ...fields, element("button", {}, t`Filter`));
   return onSubmit(form, (values) => go(withQuery(route().path, values)));
 }
 
@@ -60,7 +70,7 @@ function filterField(label, name, type = "text") {
 }
 
 function periodFields() {
-  return [filterField("First day", "from", "date"), filterField("Last day", "to", "date")];
+  return [filterField(t`First day`, "from", "date"), filterField(t`Last day`, "to", "date")];
 }
 
 /** Returns the days that `periodFields` select, in the browser's time zone. */
@@ -90,25 +100,25 @@ function closeDialogs() {
 
 /** Shows a result until it is dismissed. @param {string} title @param {Content[]} content */
 function tell(title, ...content) {
-  const done = button("Close", closeDialogs, "primary");
+  const done = button(t`Close`, closeDialogs, "primary");
   openDialog(title, ...content, box("row end", done));
   done.focus({ preventScroll: true });
 }
 
 /** After a logout, the login screen has the reason. @param {unknown} error */
 function showError(error) {
-  if (current.login) tell("That did not work", errorNotice(error));
+  if (current.login) tell(t`That did not work`, errorNotice(error));
 }
 
 /** @param {string} text */
 function copyable(text) {
-  const copy = button("Copy", async () => {
+  const copy = button(t`Copy`, async () => {
     // An error dialog would replace a password that is shown only once.
     fill(
       copy,
       await navigator.clipboard.writeText(text).then(
-        () => "Copied",
-        () => "Select it to copy",
+        () => t`Copied`,
+        () => t`Select it to copy`,
       ),
     );
   });
@@ -116,34 +126,36 @@ function copyable(text) {
 }
 
 /**
- * Asks before a change, and reloads the screen after it. After a failure, the dialog stays open with what was typed.
- * @param {{title: string, text?: string, fields?: Content, verb: string, isDestructive?: boolean,
- *   action: (values: Values) => Promise<unknown>, done?: string}} question
+ * Makes a change, and reloads the screen after it. After a failure, the form keeps what was typed.
+ * @param {Change} change @param {HTMLButtonElement} [cancel]
  */
-function ask({ title, text, fields, verb, isDestructive, action, done }) {
+function actionForm({ text, fields, verb, isDestructive, action, done }, cancel) {
   const failure = box("");
-  const cancel = button("Cancel", closeDialogs);
   const submit = element("button", { class: isDestructive ? "primary problem" : "primary" }, verb);
   const form = element("form", { class: "stack" }, paragraph(text), fields, failure, box("row end", cancel, submit));
-  const dialog = openDialog(title, form);
   const perform = async (/** @type {Values} */ values) => {
     fill(failure);
-    cancel.disabled = true;
+    cancel?.toggleAttribute("disabled", true);
     try {
       await action(values);
-      dialog.close();
+      form.closest("dialog")?.close();
       await render();
       if (done && current.login) announce(done);
     } catch (error) {
-      cancel.disabled = false;
-      if (dialog.open) fill(failure, errorNotice(error));
+      cancel?.toggleAttribute("disabled", false);
+      if (form.isConnected) fill(failure, errorNotice(error));
       else showError(error);
     }
   };
-  onSubmit(form, (values) => whileBusy(submit, () => perform(values)));
+  return onSubmit(form, (values) => whileBusy(submit, () => perform(values)));
 }
 
-/** @param {string} verb @param {string} object @param {string} text @param {string} path @param {string} done */
-function askToDelete(verb, object, text, path, done) {
-  ask({ title: `${verb} ${object}?`, text, verb, isDestructive: true, action: () => call("DELETE", path), done });
+/** Asks before a change. @param {Change & {title: string}} question */
+function ask(question) {
+  openDialog(question.title, actionForm(question, button(t`Cancel`, closeDialogs)));
+}
+
+/** @param {string} title @param {string} verb @param {string} text @param {string} path @param {string} done */
+function askToDelete(title, verb, text, path, done) {
+  ask({ title, text, verb, isDestructive: true, action: () => call("DELETE", path), done });
 }

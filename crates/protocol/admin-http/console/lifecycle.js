@@ -3,14 +3,14 @@
 /** @param {string} domain */
 function addAccount(domain) {
   ask({
-    title: `Add an account to ${domain}`,
-    fields: [field("Address", "address", {}, `Such as anna, or anna@${domain}.`), suggestedPassword()],
-    verb: "Add",
+    title: t`Add an account to ${domain}`,
+    fields: [field(t`Address`, "address", {}, t`Such as anna, or anna@${domain}.`), suggestedPassword()],
+    verb: t`Add`,
     action: async ({ address, password }) => {
       /** @type {Account} */
       const account = await call("POST", "/accounts", { address: inDomain(address, domain), password });
       setLocation(accountPath(account));
-      tell(`Added ${account.address}`, handOver(password));
+      tell(t`Added ${account.address}`, handOver(password));
     },
   });
 }
@@ -18,37 +18,37 @@ function addAccount(domain) {
 /** @param {Account} account */
 function renameAccount(account) {
   ask({
-    title: `Rename ${account.address}?`,
-    text: "The owner must log in with the new address. The old one gets no more mail, unless you add it as an alias.",
-    fields: field("New address", "address", { value: account.address }),
-    verb: "Rename",
+    title: t`Rename ${account.address}?`,
+    text: t`The owner must log in with the new address. The old one gets no more mail, unless you add it as an alias.`,
+    fields: field(t`New address`, "address", { value: account.address }),
+    verb: t`Rename`,
     isDestructive: true,
     action: ({ address }) =>
       call("POST", accountPath(account, "rename"), { address: inDomain(address, domainOf(account.address)) }),
-    done: "Renamed the account.",
+    done: t`Renamed the account.`,
   });
 }
 
 /** @param {Account} account */
 function suspendAccount(account) {
   ask({
-    title: `Suspend ${account.address}?`,
-    text: "Its sessions end, and nobody can log in until you resume it. Its mail is kept.",
-    verb: "Suspend",
+    title: t`Suspend ${account.address}?`,
+    text: t`Its sessions end, and nobody can log in until you resume it. Its mail is kept.`,
+    verb: t`Suspend`,
     isDestructive: true,
     action: () => call("POST", accountPath(account, "suspend")),
-    done: `Suspended ${account.address}.`,
+    done: t`Suspended ${account.address}.`,
   });
 }
 
 /** @param {Account} account */
 function resumeAccount(account) {
   ask({
-    title: `Resume ${account.address}?`,
-    text: account.suspended_by_domain ? "The suspension of its domain stays." : "If it was stolen, secure it first.",
-    verb: "Resume",
+    title: t`Resume ${account.address}?`,
+    text: account.suspended_by_domain ? t`The suspension of its domain stays.` : t`If it was stolen, secure it first.`,
+    verb: t`Resume`,
     action: () => call("POST", accountPath(account, "resume")),
-    done: `Resumed ${account.address}.`,
+    done: t`Resumed ${account.address}.`,
   });
 }
 
@@ -56,15 +56,15 @@ function resumeAccount(account) {
 function removeAccount(account) {
   const domain = domainOf(account.address);
   ask({
-    title: `Remove ${account.address}?`,
-    text: `It has ${counted(account.usage.messages, "message")}. You can restore it during the site's retention period; then it is deleted permanently. A team address without another member then refuses mail.`,
-    verb: "Remove",
+    title: t`Remove ${account.address}?`,
+    text: t`It has ${counted(account.usage.messages, t`message|messages`)}. You can restore it during the site's retention period; then it is deleted permanently. A team address without another member then refuses mail.`,
+    verb: t`Remove`,
     isDestructive: true,
     action: async () => {
       await call("DELETE", accountPath(account));
-      setLocation(domain ? pathOf("domains", domain, "removed-accounts") : "/staff");
+      setLocation(domain ? pathOf("domains", domain, "removed-accounts") : "/domains");
     },
-    done: `Removed ${account.address}.`,
+    done: t`Removed ${account.address}.`,
   });
 }
 
@@ -72,22 +72,22 @@ function removeAccount(account) {
 function restoreAccountButton(account) {
   const restore = () =>
     ask({
-      title: `Restore ${account.address}?`,
-      text: "It returns with its mail, aliases and password.",
-      verb: "Restore",
+      title: t`Restore ${account.address}?`,
+      text: t`It returns with its mail, aliases and password.`,
+      verb: t`Restore`,
       action: () => call("POST", accountPath(account, "restore")),
-      done: `Restored ${account.address}.`,
+      done: t`Restored ${account.address}.`,
     });
-  return may("provision") && rowButton("Restore", account.address, restore);
+  return may("provision") && rowButton(t`Restore`, account.address, restore);
 }
 
 /** @param {Account} account */
 function lifecycleCard(account) {
-  return card("Manage the account", [
-    button("Rename", () => renameAccount(account)),
+  return card(t`Manage the account`, [
+    button(t`Rename`, () => renameAccount(account)),
     account.state === "active"
-      ? button("Suspend", () => suspendAccount(account), "problem")
-      : button("Resume", () => resumeAccount(account)),
-    button("Remove account", () => removeAccount(account), "problem"),
+      ? button(t`Suspend`, () => suspendAccount(account), "problem")
+      : button(t`Resume`, () => resumeAccount(account)),
+    button(t`Remove account`, () => removeAccount(account), "problem"),
   ]);
 }

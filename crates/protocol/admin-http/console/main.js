@@ -1,11 +1,11 @@
-// Shows the screen that the location names: #/KIND/NAME/TAB?QUERY, or #/me/TAB?QUERY.
+// Shows the screen that the location names: #/KIND/NAME/TAB?QUERY, or #/me/TASK?QUERY.
 
 let latestRender = 0;
 
 function route() {
   const [path, search] = location.hash.slice(1).split("?");
   const [, kind = "", name = "", tab = ""] = path.split("/");
-  return { path, kind, name, tab: kind === "me" ? name : tab, query: Object.fromEntries(new URLSearchParams(search)) };
+  return { path, kind, name, tab, query: Object.fromEntries(new URLSearchParams(search)) };
 }
 
 /** Chooses what the next `render` shows. @param {string} path */
@@ -19,13 +19,23 @@ function go(path) {
   render();
 }
 
+/** A user who follows a link for staff is asked to log in as staff, and the other way round. */
+function isLoggedInHere() {
+  return current.login !== null && (route().kind === "" || wantsOwnAccount() === isOwner());
+}
+
 /** @returns {Promise<Content>} */
 async function chosenScreen() {
-  if (!current.login) return loginScreen();
-  if (isOwner()) return accountScreen("");
-  if (route().kind === "tokens") return tokensScreen();
+  await followDemoLink().catch((error) => {
+    current.failure = error;
+  });
+  await resumeLogin();
+  if (!isLoggedInHere()) return loginScreen();
+  const { kind } = route();
   const name = decodeURIComponent(route().name);
-  switch (name && route().kind) {
+  if (isOwner()) return userScreen(name);
+  if (kind === "tokens") return tokensScreen();
+  switch (name && kind) {
     case "accounts":
       return accountScreen(name);
     case "domains":
@@ -33,9 +43,9 @@ async function chosenScreen() {
     case "teams":
       return teamScreen(name);
     case "find":
-      return name.includes("@") ? searchScreen(name) : namesakesScreen(name);
+      return name.includes("@") ? addressScreen(name) : nameScreen(name);
     default:
-      return domainsScreen();
+      return kind !== "domains" && isSiteStaff() ? homeScreen() : domainsScreen();
   }
 }
 
@@ -46,10 +56,10 @@ function showScreen(content) {
   const oldTitle = main.querySelector("h1")?.textContent;
   fill(main, content);
   const title = main.querySelector("h1");
-  document.title = joined(title?.textContent ?? null, main.querySelector("[aria-current]")?.textContent ?? null, "Facteur");
+  document.title = joined(title?.textContent ?? null, main.querySelector("[aria-current]")?.textContent ?? null, SITE.name);
   // Someone is already typing the next search.
   if (focused instanceof HTMLInputElement && focused.isConnected && focused.value) return;
-  if (current.login) focusLike(oldTitle === title?.textContent ? focused : null);
+  if (isLoggedInHere()) focusLike(oldTitle === title?.textContent ? focused : null);
   else main.querySelector("input")?.focus();
 }
 
@@ -63,29 +73,49 @@ function focusLike(old) {
 async function render() {
   const number = ++latestRender;
   byId("screen").ariaBusy = "true";
-  const content = await chosenScreen().catch((error) => [titleBar("This page cannot be shown", null), errorNotice(error)]);
+  const content = await chosenScreen().catch((error) => [titleBar(t`This page cannot be shown`, null), errorNotice(error)]);
   // A slow response must not replace a later screen.
   if (number !== latestRender) return;
+  showBanner();
   showScreen(content);
   byId("screen").ariaBusy = "false";
 }
 
+function staffMenu() {
+  const entries = [
+    isSiteStaff() && link("/staff", t`Cluster`),
+    link("/domains", t`Domains`),
+    may("site") && link("/tokens", t`Tokens`),
+  ];
+  return element("nav", { "aria-label": t`Main menu` }, entries);
+}
+
+/** It changes only with the login, so that it keeps a search that is being typed. */
 function showBanner() {
   const { login } = current;
+  const banner = byId("banner");
+  const shown = joined(login?.role ?? null, login?.name ?? null);
+  if (banner.dataset.login === shown) return;
+  banner.dataset.login = shown;
   const isStaff = login && !isOwner();
+  const logo = SITE.logo && element("img", { src: SITE.logo, alt: "" });
   fill(
-    byId("banner"),
-    link(isStaff ? "/staff" : "/me", "Facteur"),
-    isStaff && searchForm(),
-    login && [paragraph(isStaff && [login.name, aside(login.role)]), button("Log out", () => logOut())],
+    banner,
+    element("a", { href: isStaff ? "#/staff" : "#/me", class: "brand" }, logo, SITE.name),
+    isStaff && [staffMenu(), searchForm()],
+    paragraph(isStaff && [login.name, aside(roleName(login.role))]),
+    helpLink(t`Help`),
+    login && button(t`Log out`, () => logOut()),
   );
 }
 
 async function start() {
+  document.documentElement.lang = LOCALE;
+  if (SITE.logo) document.querySelector("link[rel=icon]")?.setAttribute("href", SITE.logo);
   showBanner();
   const response = new URLSearchParams(location.search);
-  if (SITE.clientId && response.has("state")) {
-    await returnFromProvider(response).catch((error) => {
+  if (SITE.provider && response.has("state")) {
+    await returnFromProvider(SITE.provider, response).catch((error) => {
       current.failure = error;
     });
   }
@@ -93,6 +123,7 @@ async function start() {
     closeDialogs();
     render();
   });
+  followOtherTabs();
   await render();
 }
 

@@ -1,9 +1,10 @@
-// OpenID Connect: the authorization code flow of a public client, with PKCE (RFC 7636).
+// OpenID Connect: the authorization code flow with PKCE (RFC 7636).
 
-/** @typedef {{state: string, nonce: string, verifier: string, hash: string, tokenEndpoint: string}} PendingLogin */
+/** @typedef {{state: string, nonce: string, verifier: string, hash: string}} PendingLogin */
 
-// The keys in `sessionStorage`, which outlasts the visit to the provider. It never holds a token.
+/** A key in `sessionStorage`, which outlasts the visit to the provider. It never holds a token. */
 const PENDING_LOGIN = "facteur.pending-login";
+/** A key in `localStorage`, so that a logout holds for new tabs too. */
 const MUST_AUTHENTICATE = "facteur.must-authenticate";
 const REDIRECT_URI = `${BASE_URL}/console`;
 
@@ -13,7 +14,7 @@ async function askProvider(url, request) {
     .then((response) => response.json())
     .catch(() => {
       throw new Error(
-        `The identity provider did not respond. Try again, or ask your administrator whether it allows ${location.origin}.`,
+        t`The identity provider did not respond. Try again, or ask your administrator whether it allows ${location.origin}.`,
       );
     });
   if (answer.error) throw providerRefusal(answer.error_description ?? answer.error);
@@ -22,30 +23,37 @@ async function askProvider(url, request) {
 
 /** @param {string} reason */
 function providerRefusal(reason) {
-  return new Error(`Single sign-on failed: ${reason}. Try again, or tell your administrator.`);
+  return new Error(t`Single sign-on failed: ${reason}. Try again, or tell your administrator.`);
 }
 
 /** Makes the provider ask for credentials next time, although it has a session. */
 function requireAuthentication() {
-  if (SITE.clientId) sessionStorage.setItem(MUST_AUTHENTICATE, "true");
+  if (SITE.provider) localStorage.setItem(MUST_AUTHENTICATE, "true");
 }
 
-async function visitProvider() {
-  const provider = await askProvider(`${SITE.issuer?.replace(/\/$/, "")}/.well-known/openid-configuration`);
-  // OpenID Connect Discovery §4.3.
-  if (provider.issuer !== SITE.issuer) throw providerRefusal("the provider names another issuer than `oauth.issuer`");
+/** Returns the endpoints that the server has read. If it cannot reach the provider, the browser may. @param {Provider} provider */
+async function endpointsOf({ issuer, hasSecret, authorizationEndpoint, tokenEndpoint }) {
+  if (authorizationEndpoint && tokenEndpoint) return { authorization: authorizationEndpoint, token: tokenEndpoint };
+  if (hasSecret)
+    throw new Error(t`The server cannot read the identity provider's settings. Reload the page, or tell your administrator.`);
+  const found = await askProvider(`${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`);
+  if (found.issuer !== issuer) throw providerRefusal(t`another issuer has responded`);
+  return { authorization: String(found.authorization_endpoint), token: String(found.token_endpoint) };
+}
+
+/** @param {Provider} provider */
+async function visitProvider(provider) {
   /** @type {PendingLogin} */
   const pending = {
     state: randomCode(8),
     nonce: randomCode(8),
     verifier: randomCode(13),
     hash: location.hash,
-    tokenEndpoint: provider.token_endpoint,
   };
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(pending.verifier));
   const parameters = {
     response_type: "code",
-    client_id: SITE.clientId ?? "",
+    client_id: provider.clientId,
     redirect_uri: REDIRECT_URI,
     scope: "openid email profile",
     state: pending.state,
@@ -55,33 +63,36 @@ async function visitProvider() {
     // It obliges the provider to send `auth_time`, which the server compares with when the account was secured.
     max_age: String(DAY_MS / 1000),
   };
-  const url = new URL(provider.authorization_endpoint);
+  const url = new URL((await endpointsOf(provider)).authorization);
   for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
-  if (sessionStorage.getItem(MUST_AUTHENTICATE)) url.searchParams.set("prompt", "login");
+  if (localStorage.getItem(MUST_AUTHENTICATE)) url.searchParams.set("prompt", "login");
   sessionStorage.setItem(PENDING_LOGIN, JSON.stringify(pending));
   location.assign(url);
 }
 
-/** Returns the ID token for the provider's response. The server verifies all but its nonce. @param {URLSearchParams} response */
-async function redeemCode(response) {
+/**
+ * Returns the ID token for the provider's response. The server verifies all but its nonce.
+ * @param {Provider} provider @param {URLSearchParams} response
+ */
+async function redeemCode(provider, response) {
+  const { issuer, clientId, hasSecret } = provider;
   /** @type {PendingLogin?} */
   const pending = JSON.parse(sessionStorage.getItem(PENDING_LOGIN) ?? "null");
   sessionStorage.removeItem(PENDING_LOGIN);
   history.replaceState(null, "", REDIRECT_URI + (pending?.hash ?? ""));
-  if (!pending || pending.state !== response.get("state")) throw providerRefusal("this tab did not start the login");
+  if (!pending || pending.state !== response.get("state")) throw providerRefusal(t`this tab did not start the login`);
   // RFC 9207 §2.4.
-  if ((response.get("iss") ?? SITE.issuer) !== SITE.issuer) throw providerRefusal("another issuer has responded");
+  if ((response.get("iss") ?? issuer) !== issuer) throw providerRefusal(t`another issuer has responded`);
   const code = response.get("code");
-  if (!code) throw providerRefusal(response.get("error_description") ?? response.get("error") ?? "there is no code");
-  const body = new URLSearchParams({
-    grant_type: "authorization_code",
-    code,
-    client_id: SITE.clientId ?? "",
-    redirect_uri: REDIRECT_URI,
-    code_verifier: pending.verifier,
-  });
-  const token = String((await askProvider(pending.tokenEndpoint, { method: "POST", body })).id_token);
-  if (nonceOf(token) !== pending.nonce) throw providerRefusal("there is no ID token for this login");
+  if (!code) throw providerRefusal(response.get("error_description") ?? response.get("error") ?? t`there is no code`);
+  const grant = { code, redirect_uri: REDIRECT_URI, code_verifier: pending.verifier };
+  const body = new URLSearchParams({ ...grant, grant_type: "authorization_code", client_id: clientId });
+  // Only the server has a client secret. Without one, Entra ID insists that the browser asks.
+  const answer = hasSecret
+    ? send({}, "POST", "/console/code", grant)
+    : askProvider((await endpointsOf(provider)).token, { method: "POST", body });
+  const token = String((await answer).id_token);
+  if (nonceOf(token) !== pending.nonce) throw providerRefusal(t`there is no ID token for this login`);
   return token;
 }
 
@@ -94,17 +105,17 @@ function nonceOf(token) {
   }
 }
 
-/** @param {URLSearchParams} response */
-async function returnFromProvider(response) {
-  const token = await redeemCode(response);
+/** @param {Provider} provider @param {URLSearchParams} response */
+async function returnFromProvider(provider, response) {
+  const token = await redeemCode(provider, response);
   try {
     await logIn(`Bearer ${token}`);
-    sessionStorage.removeItem(MUST_AUTHENTICATE);
+    localStorage.removeItem(MUST_AUTHENTICATE);
   } catch (error) {
-    const hasAuthenticated = sessionStorage.getItem(MUST_AUTHENTICATE);
+    const hasAuthenticated = localStorage.getItem(MUST_AUTHENTICATE);
     requireAuthentication();
     // The account may have been secured after the provider's session began. One new login settles that.
-    if (error instanceof Problem && error.code === "no_account" && !hasAuthenticated) await visitProvider();
+    if (error instanceof Problem && error.code === "no_account" && !hasAuthenticated) await visitProvider(provider);
     else throw error;
   }
 }

@@ -1,27 +1,36 @@
 // Passwords and app passwords, and securing a stolen account.
 
 function suggestedPassword() {
-  return field("New password", "password", { value: randomCode(4) }, "This one is random. You can type another.");
+  return field(t`New password`, "password", { value: randomCode(4) }, t`This one is random. You can type another.`);
 }
 
 /** @param {string} password */
 function handOver(password) {
-  return [paragraph("Give this password to the owner, and ask them to change it. It is not shown again."), copyable(password)];
+  return [paragraph(t`Give this password to the owner, and ask them to change it. It is not shown again.`), copyable(password)];
 }
 
 /** @param {Account} account */
 function resetPassword(account) {
   ask({
-    title: `Reset the password of ${account.address}?`,
-    text: "The old password stops working, and sessions end. App passwords, forwards and filters stay: if the account was stolen, secure it instead.",
+    title: t`Reset the password of ${account.address}?`,
+    text: t`The old password stops working, and sessions end. App passwords, forwards and filters stay: if the account was stolen, secure it instead.`,
     fields: suggestedPassword(),
-    verb: "Reset password",
+    verb: t`Reset password`,
     isDestructive: true,
     action: async ({ password }) => {
       await call("PUT", accountPath(account, "password"), { password });
-      tell(`${account.address} has a new password`, handOver(password));
+      tell(t`${account.address} has a new password`, handOver(password));
     },
   });
+}
+
+/** @param {Inventory} disabled */
+function disabledList(disabled) {
+  if (!disabled.items.length) return [];
+  return [
+    paragraph(t`These were disabled. The history names them too, so that the owner can put back what was theirs.`),
+    ...inventoryList(disabled),
+  ];
 }
 
 /** @param {Account} account */
@@ -30,46 +39,19 @@ async function secureAccount(account) {
   const inventory = await get(accountPath(account, "inventory"));
   const external = notice(
     "warning",
-    "Another system holds the password. Change it there first, or the intruder can log in again.",
+    t`Another system holds the password. Change it there first, or the intruder can log in again.`,
   );
   ask({
-    title: `Secure ${account.address}?`,
-    text: "This ends all sessions, and disables whatever an intruder could have left behind. It deletes no mail and no filter script.",
+    title: t`Secure ${account.address}?`,
+    text: t`This ends all sessions, and disables whatever an intruder could have left behind. It deletes no mail and no filter script.`,
     fields: [inventory.external_password ? external : suggestedPassword(), ...inventoryList(inventory)],
-    verb: "Secure account",
+    verb: t`Secure account`,
     isDestructive: true,
     action: async ({ password }) => {
       /** @type {Inventory} */
       const disabled = await call("POST", accountPath(account, "secure"), { password });
-      const list = disabled.items.length > 0 && [
-        paragraph("These were disabled. The history names them too, so that the owner can put back what was theirs."),
-        ...inventoryList(disabled),
-      ];
-      tell(`${account.address} is secured`, password && handOver(password), list);
+      tell(t`${account.address} is secured`, password && handOver(password), disabledList(disabled));
     },
-  });
-}
-
-/** @param {Account} account */
-function changeOwnPassword({ address }) {
-  const fresh = { type: "password", autocomplete: "new-password", minlength: "8" };
-  const login = current.login;
-  ask({
-    title: `Change the password of ${address}`,
-    text: "Your mail programs will ask for the new password. App passwords stay valid.",
-    fields: [
-      input({ hidden: true, autocomplete: "username", value: address }),
-      field("Current password", "old", { type: "password", autocomplete: "current-password" }),
-      field("New password", "password", fresh, "At least 8 characters, and not easy to guess."),
-      field("Repeat the new password", "repeated", fresh),
-    ],
-    verb: "Change password",
-    action: async ({ old, password, repeated }) => {
-      if (password !== repeated) throw new Error("The new passwords differ. Type them again.");
-      await send({}, "POST", "/me/password", { username: address, current_password: old, new_password: password });
-      if (login?.authorization.startsWith("Basic ")) login.authorization = basic(address, password);
-    },
-    done: "Your password is changed.",
   });
 }
 
@@ -77,22 +59,32 @@ function changeOwnPassword({ address }) {
 function addAppPassword(account) {
   const choices = Object.entries(PROTOCOLS).map(([name, label]) => checkbox(label, name, ["imap", "submission"].includes(name)));
   ask({
-    title: `Add an app password for ${account.address}`,
-    fields: [field("Name", "name", {}, "The device or program that will use it."), ...choices],
-    verb: "Add",
+    title: t`Add an app password for ${account.address}`,
+    fields: [field(t`Name`, "name", {}, t`The device or program that will use it.`), ...choices],
+    verb: t`Add`,
     action: async (values) => {
       const protocols = Object.keys(PROTOCOLS).filter((name) => values[name]);
-      if (!protocols.length) throw new Error("Tick at least one protocol.");
+      if (!protocols.length) throw new Error(t`Tick at least one protocol.`);
       const { name, password } = await call("POST", accountPath(account, "app-passwords"), { name: values.name, protocols });
-      tell(`App password for ${name}`, paragraph("Enter it in the mail program now. It is not shown again."), copyable(password));
+      tell(
+        t`App password for ${name}`,
+        paragraph(t`Enter it in the mail program now. It is not shown again.`),
+        copyable(password),
+      );
     },
   });
 }
 
 /** @param {Account} account @param {string} name */
 function revokeAppPassword(account, name) {
-  const text = `The program that uses it can no longer log in to ${account.address}.`;
-  askToDelete("Revoke", `the app password ${name}`, text, accountPath(account, "app-passwords", name), `Revoked ${name}.`);
+  const text = t`The program that uses it can no longer log in to ${account.address}.`;
+  askToDelete(
+    t`Revoke the app password ${name}?`,
+    t`Revoke`,
+    text,
+    accountPath(account, "app-passwords", name),
+    t`Revoked ${name}.`,
+  );
 }
 
 /** @param {Account} account */
@@ -101,14 +93,14 @@ async function appPasswordsCard(account) {
   const { items } = await get(accountPath(account, "app-passwords"));
   const list = table(
     items,
-    "None. An app password lets one device log in, and can be revoked alone.",
+    t`None. An app password lets one device log in, and can be revoked alone.`,
     ({ name, protocols, created, used }) => ({
-      Name: name,
-      For: protocols.map(protocolName).join(", "),
-      Created: day(created),
-      "Last use": day(used),
-      Action: mayOrOwns("support") && rowButton("Revoke", name, () => revokeAppPassword(account, name)),
+      [t`Name`]: name,
+      [t`For`]: protocols.map(protocolName).join(", "),
+      [t`Created`]: day(created),
+      [t`Last use`]: day(used),
+      [ACTION]: mayOrOwns("support") && rowButton(t`Revoke`, name, () => revokeAppPassword(account, name)),
     }),
   );
-  return card("App passwords", mayOrOwns("provision") && button("Add app password", () => addAppPassword(account)), list);
+  return card(t`App passwords`, mayOrOwns("provision") && button(t`Add app password`, () => addAppPassword(account)), list);
 }

@@ -6,10 +6,10 @@ const FAILURES_SHOWN_MAX = 20;
 const MATCHES_SHOWN_MAX = 50;
 /** What a help desk may clear. */
 const CLUTTER = [
-  { label: "Trash", phrase: "in Trash", selection: { mailbox: "\\Trash" } },
-  { label: "Junk", phrase: "in Junk", selection: { mailbox: "\\Junk" } },
-  { label: "Marked as deleted", phrase: "marked as deleted", selection: { marked_deleted: true } },
-  { label: "Duplicates", phrase: "with an older copy in the same folder", selection: { duplicates: true } },
+  { label: t`Trash`, phrase: t`in Trash`, selection: { mailbox: "\\Trash" } },
+  { label: t`Junk`, phrase: t`in Junk`, selection: { mailbox: "\\Junk" } },
+  { label: t`Marked as deleted`, phrase: t`marked as deleted`, selection: { marked_deleted: true } },
+  { label: t`Duplicates`, phrase: t`with an older copy in the same folder`, selection: { duplicates: true } },
 ];
 
 /**
@@ -43,7 +43,7 @@ async function walk(path, bodyAfter, progress) {
     sum.failures.push(...page.failures);
     searched += page.searched;
     after = page.next;
-    if (progress && after) fill(progress, `Searched ${counted(searched, "account")} so far. Keep this page open.`);
+    if (progress && after) fill(progress, t`Searched ${counted(searched, t`account|accounts`)} so far. Keep this page open.`);
   } while (after);
   return sum;
 }
@@ -60,19 +60,21 @@ function addMatch(all, match) {
 /** Shows what a removal would take, and asks for consent to what no undo brings back. @param {Totals} found */
 function removalPreview({ matches, messages, withheld, evicted_bytes, evicted_messages }) {
   const unlisted = matches.reduce((rest, match) => rest - match.messages, messages);
-  const evicted = evicted_bytes ? formatSize(evicted_bytes) : evicted_messages > 0 && counted(evicted_messages, "message");
+  const evicted = evicted_bytes
+    ? formatSize(evicted_bytes)
+    : evicted_messages > 0 && counted(evicted_messages, t`message|messages`);
   return [
     table(matches, "", (match) => ({
-      Folder: match.mailbox,
-      Message: [match.subject, aside(match.sender)],
-      Messages: formatCount(match.messages),
+      [t`Folder`]: match.mailbox,
+      [t`Message`]: [match.subject, aside(match.sender)],
+      [t`Messages`]: formatCount(match.messages),
     })),
-    unlisted > 0 && hint(`Not listed: ${counted(unlisted, "message")}.`),
-    withheld > 0 && hint(`Deleted already: ${counted(withheld, "message")}, which a restore will then leave out.`),
+    unlisted > 0 && hint(t`Not listed: ${counted(unlisted, t`message|messages`)}.`),
+    withheld > 0 && hint(t`Deleted already: ${counted(withheld, t`message|messages`)}, which a restore will then leave out.`),
     evicted &&
-      notice("warning", `Deleted mail has no room for this. At least ${evicted} of the oldest can then no longer be restored.`),
+      notice("warning", t`Deleted mail has no room for this. At least ${evicted} of the oldest can then no longer be restored.`),
     evicted &&
-      element("label", { class: "row" }, input({ type: "checkbox", name: "evict", required: true }), "Delete that permanently"),
+      element("label", { class: "row" }, input({ type: "checkbox", name: "evict", required: true }), t`Delete that permanently`),
   ];
 }
 
@@ -84,8 +86,11 @@ function progressLine() {
 function failureList({ failures }) {
   if (!failures.length) return [];
   return [
-    notice("warning", `This failed in ${counted(failures.length, "account")}. Repeat it when the cause is gone.`),
-    table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason }) => ({ Account: account, Cause: reason })),
+    notice("warning", t`This failed in ${counted(failures.length, t`account|accounts`)}. Repeat it when the cause is gone.`),
+    table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason }) => ({
+      [t`Account`]: account,
+      [t`Cause`]: serverText(reason) ?? reason,
+    })),
   ];
 }
 
@@ -93,7 +98,7 @@ function failureList({ failures }) {
 async function countMail(scope, selection, phrase, progress) {
   const found = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, evict: scope.isAccount }), progress);
   if (found.messages || found.withheld) confirmRemoval(scope, selection, phrase, found);
-  else tell("Nothing to remove", paragraph(`No message ${phrase} was found in ${scope.name}.`), failureList(found));
+  else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`), failureList(found));
 }
 
 /** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
@@ -101,15 +106,19 @@ function confirmRemoval(scope, selection, phrase, found) {
   const progress = progressLine();
   const name = { value: `removal-${randomCode(2)}`, pattern: "[A-Za-z0-9._\\-]{1,64}" };
   ask({
-    title: `Remove ${counted(found.messages, "message")} from ${scope.name}?`,
-    text: `This is the mail ${phrase}${found.accounts > 1 ? `, in ${counted(found.accounts, "account")}` : ""}. You can undo this as long as deleted mail is kept.`,
+    title: t`Remove ${counted(found.messages, t`message|messages`)} from ${scope.name}?`,
+    text: sentences(
+      t`This is the mail ${phrase}.`,
+      found.accounts > 1 && t`It is in ${counted(found.accounts, t`account|accounts`)}.`,
+      t`You can undo this as long as deleted mail is kept.`,
+    ),
     fields: [
       ...removalPreview(found),
       ...failureList(found),
-      field("Removal ID", "id", name, "An undo needs it. Letters, digits and . - _"),
+      field(t`Removal ID`, "id", name, t`An undo needs it. Letters, digits and . - _`),
       progress,
     ],
-    verb: "Remove",
+    verb: t`Remove`,
     isDestructive: true,
     action: async ({ id, evict }) => {
       const bodyAfter = (/** @type {Totals} */ sum) => ({
@@ -119,18 +128,20 @@ function confirmRemoval(scope, selection, phrase, found) {
         expect: found.messages - sum.messages,
       });
       const removed = await walk(`${scope.path}/mail/remove`, bodyAfter, progress).catch((error) => {
-        throw new Error(`${error.message} Count again to see what is left. The ID ${id} undoes any part that was removed.`);
+        throw new Error(
+          sentences(error.message, t`Count again to see what is left. The ID ${id} undoes any part that was removed.`),
+        );
       });
       const left = await laterCopies(scope, selection, progress);
       tell(
-        `Removed ${counted(removed.messages, "message")} from ${scope.name}`,
+        t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`,
         failureList(removed),
         left && notice("warning", left),
-        paragraph("This ID undoes the removal. Note it in the ticket."),
+        paragraph(t`This ID undoes the removal. Note it in the ticket.`),
         copyable(id),
         box(
           "row",
-          button("Undo now", () => undoRemoval(scope, id)),
+          button(t`Undo now`, () => undoRemoval(scope, id)),
         ),
       );
     },
@@ -144,24 +155,26 @@ function confirmRemoval(scope, selection, phrase, found) {
 async function laterCopies(scope, selection, progress) {
   if (!("before" in selection)) return null;
   const left = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, before: undefined }), progress).catch(() => null);
-  if (!left) return "Copies that arrived after the count could not be searched for. Count again.";
-  return left.messages ? `Still there: ${counted(left.messages, "message")}. Have the sender blocked, and count again.` : null;
+  if (!left) return t`Copies that arrived after the count could not be searched for. Count again.`;
+  return left.messages
+    ? t`Still there: ${counted(left.messages, t`message|messages`)}. Have the sender blocked, and count again.`
+    : null;
 }
 
 /** @param {Scope} scope */
 function undoRemoval(scope, knownId = "") {
   const progress = progressLine();
   ask({
-    title: `Undo a removal in ${scope.name}`,
-    fields: [field("Removal ID", "id", { value: knownId }, "The history of an affected account shows it."), progress],
-    verb: "Undo",
+    title: t`Undo a removal in ${scope.name}`,
+    fields: [field(t`Removal ID`, "id", { value: knownId }, t`The history of an affected account shows it.`), progress],
+    verb: t`Undo`,
     action: async ({ id }) => {
       const undone = await walk(`${scope.path}/mail/undo`, () => ({ id: id.trim() }), progress);
       if (!undone.messages && !undone.gone && !undone.withheld && !undone.failures.length)
-        throw new Error("There is nothing to undo. Check the ID.");
+        throw new Error(t`There is nothing to undo. Check the ID.`);
       const gone =
-        undone.gone > 0 && notice("warning", `${counted(undone.gone, "message")} had expired or been restored already.`);
-      tell(`Restored ${counted(undone.messages, "message")} to ${scope.name}`, gone, failureList(undone));
+        undone.gone > 0 && notice("warning", t`Expired or restored already: ${counted(undone.gone, t`message|messages`)}.`);
+      tell(t`Restored ${counted(undone.messages, t`message|messages`)} to ${scope.name}`, gone, failureList(undone));
     },
   });
 }
@@ -170,18 +183,18 @@ function undoRemoval(scope, knownId = "") {
 function findMessage(scope) {
   const progress = progressLine();
   ask({
-    title: `Find a message in ${scope.name}`,
-    text: "This only counts its copies. You confirm their removal next.",
+    title: t`Find a message in ${scope.name}`,
+    text: t`This only counts its copies. You confirm their removal next.`,
     fields: [
-      field("Message-ID", "id", {}, "The whole value of that header, such as <1234@example.net>."),
-      field("Arrived since", "since", { type: "datetime-local", value: toLocalTime(Date.now() - 7 * DAY_MS) }),
+      field(t`Message-ID`, "id", {}, t`The whole value of that header, such as <1234@example.net>.`),
+      field(t`Arrived since`, "since", { type: "datetime-local", value: toLocalTime(Date.now() - 7 * DAY_MS) }),
       progress,
     ],
-    verb: "Count",
+    verb: t`Count`,
     action: ({ id, since }) => {
       // With a fixed end, copies that arrive after the count cannot exceed it.
       const selection = { message_id: id.trim(), since: fromLocalTime(since), before: new Date().toISOString() };
-      return countMail(scope, selection, `with the Message-ID ${id.trim()}`, progress);
+      return countMail(scope, selection, t`with the Message-ID ${id.trim()}`, progress);
     },
   });
 }
@@ -191,10 +204,10 @@ function clutterCard(account) {
   const scope = { name: account.address, path: accountPath(account), isAccount: true };
   const choices = CLUTTER.map(({ label, phrase, selection }) => button(label, () => countMail(scope, selection, phrase)));
   return card(
-    "Free up space",
-    button("Undo a removal", () => undoRemoval(scope)),
-    hint("Choose what to clear. Subfolders stay. You see the number of messages before anything is removed."),
-    box("row", choices, may("provision") && button("By Message-ID", () => findMessage(scope))),
+    t`Free up space`,
+    button(t`Undo a removal`, () => undoRemoval(scope)),
+    hint(t`Choose what to clear. Subfolders stay. You see the number of messages before anything is removed.`),
+    box("row", choices, may("provision") && button(t`By Message-ID`, () => findMessage(scope))),
   );
 }
 
@@ -202,13 +215,13 @@ function clutterCard(account) {
 async function removalTab({ name }) {
   const scope = { name, path: pathOf("domains", name) };
   return card(
-    "Remove a message from all accounts",
+    t`Remove a message from all accounts`,
     null,
-    hint("For phishing, or mail that was sent by mistake. Ask a recipient for the Message-ID in its headers."),
+    hint(t`For phishing, or mail that was sent by mistake. Ask a recipient for the Message-ID in its headers.`),
     box(
       "row",
-      button("Find message", () => findMessage(scope), "primary"),
-      button("Undo a removal", () => undoRemoval(scope)),
+      button(t`Find message`, () => findMessage(scope), "primary"),
+      button(t`Undo a removal`, () => undoRemoval(scope)),
     ),
   );
 }

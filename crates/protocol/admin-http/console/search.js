@@ -1,7 +1,11 @@
-// Finds an account or team by any of its addresses.
+// Finds an account or team by any of its addresses, and accounts and domains by their beginning.
+
+/** A search without a domain looks into this many, and shows this many accounts of each. */
+const SEARCHED_DOMAINS_MAX = 20;
+const FOUND_MAX = 20;
 
 function searchForm() {
-  const label = "Address, alias or domain";
+  const label = t`Address or domain`;
   const text = input({
     type: "search",
     name: "text",
@@ -10,36 +14,91 @@ function searchForm() {
     placeholder: label,
     "aria-label": label,
   });
-  return onSubmit(element("form", { role: "search" }, text, element("button", {}, "Find")), () => {
+  return onSubmit(element("form", { role: "search" }, text, element("button", {}, t`Find`)), () => {
     // Tickets often have the form "Anna <anna@example.org>".
-    const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim();
+    const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim().replace(/^@|@$/g, "");
     text.value = "";
-    go(searchPath(wanted));
+    go(pathOf("find", wanted));
   });
 }
 
-/** To a customer's staff, a name such as anne.martin is a person in their domains. @param {string} wanted */
-function searchPath(wanted) {
-  const domains = current.login?.domains ?? [];
-  if (wanted.includes("@") || (domains.length && !domains.includes(wanted.toLowerCase()))) return pathOf("find", wanted);
-  return pathOf(wanted.includes(".") ? "domains" : "accounts", wanted);
+/** Replaces the search in the browser's history, so that Back does not repeat it. @param {string} hash @param {string} path */
+function arriveAt(hash, path) {
+  if (location.hash === hash) history.replaceState(null, "", `#${path}`);
 }
 
-/** Looks for a local part in each of the caller's domains. @param {string} name @returns {Promise<Content>} */
-async function namesakesScreen(name) {
-  const found = await Promise.all((current.login?.domains ?? []).map((domain) => lookUp(`${name}@${domain}`)));
-  const addresses = [...new Set(found.flatMap((held) => held?.address ?? []))];
-  if (addresses.length === 1) return searchScreen(addresses[0]);
-  if (!addresses.length) {
-    // It may be an account's ID, or another spelling of a domain.
-    const path = pathOf(name.includes(".") ? "domains" : "accounts", name);
-    const other = await get(path).catch((error) => ([403, 404, 422].includes(error.status) ? null : Promise.reject(error)));
-    if (other) return name.includes(".") ? domainScreen(name) : accountScreen(name);
+/** Returns `null` unless the caller may see something under this name. @param {string} path */
+function getVisible(path) {
+  return get(path).catch((error) => ([403, 404, 422].includes(error.status) ? null : Promise.reject(error)));
+}
+
+/** Lists the accounts of a domain that begin with a text. @param {string} domain @param {string} prefix */
+async function accountsBeginning(domain, prefix) {
+  const path = pathOf("domains", domain, "accounts");
+  /** @type {Page<Account>?} */
+  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX) })).catch((error) =>
+    error.status === 404 ? { items: [], next: null } : Promise.reject(error),
+  );
+  const more = page?.next && paragraph(link(withQuery(path, { prefix }), t`More in ${domain}`));
+  return { accounts: page?.items ?? [], note: page ? more : hint(t`In ${domain}, only whole addresses can be found for now.`) };
+}
+
+/** Returns the domains in which to look for a name, and whether those are all. @returns {Promise<{names: string[], isAll: boolean}>} */
+async function searchedDomains() {
+  const own = current.login?.domains ?? [];
+  if (own.length) return { names: own.slice(0, SEARCHED_DOMAINS_MAX), isAll: own.length <= SEARCHED_DOMAINS_MAX };
+  /** @type {Page<Domain>} */
+  const { items, next } = await get("/domains", { limit: String(SEARCHED_DOMAINS_MAX) });
+  return { names: next ? [] : items.map(({ name }) => name), isAll: !next };
+}
+
+/** @param {string} prefix @returns {Promise<string[]>} */
+async function domainsBeginning(prefix) {
+  /** @type {Page<Domain>} */
+  const { items } = await get("/domains", { after: prefix, limit: String(FOUND_MAX) });
+  return items.map(({ name }) => name).filter((name) => name.startsWith(prefix));
+}
+
+/** Looks for a domain, an account's ID, or the beginning of an address or domain. @param {string} text @returns {Promise<Content>} */
+async function nameScreen(text) {
+  const hash = location.hash;
+  const name = text.toLowerCase();
+  const own = current.login?.domains ?? [];
+  // To a customer's staff, anne.martin is a person. Asking for such a domain would be logged as a denial.
+  const mayBeDomain = isSiteStaff() || own.includes(name) || /[^ -~]/.test(name);
+  /** @type {Domain?} */
+  const domain = mayBeDomain && name.includes(".") ? await getVisible(pathOf("domains", name)) : null;
+  if (domain) {
+    arriveAt(hash, pathOf("domains", domain.name));
+    return domainScreen(domain.name);
   }
-  const list = table(addresses, "Nobody in your domains has this name. Check the spelling.", (address) => ({
-    Address: link(pathOf("find", address), address),
-  }));
-  return [breadcrumbs(), heading(name), list];
+  /** @type {Account?} */
+  const account = isSiteStaff() || /^[0-9a-f]{32}$/.test(name) ? await getVisible(pathOf("accounts", name)) : null;
+  if (account) {
+    arriveAt(hash, accountPath(account));
+    return accountScreen(account.id);
+  }
+  const { names, isAll } = await searchedDomains();
+  const [domains, held, lists] = await Promise.all([
+    domainsBeginning(name),
+    Promise.all(names.map((one) => getVisible(pathOf("addresses", `${name}@${one}`)))),
+    Promise.all(names.map((one) => accountsBeginning(one, name))),
+  ]);
+  const accounts = lists.flatMap((list) => list.accounts).sort((one, other) => one.address.localeCompare(other.address, LOCALE));
+  /** @type {string[]} */
+  const exact = held.flatMap((one) => one?.address ?? []);
+  if (isAll && exact.length === 1 && accounts.every(({ address }) => address === exact[0])) return addressScreen(exact[0]);
+  const others = exact.filter((address) => !accounts.some((listed) => listed.address === address));
+  const isEmpty = !accounts.length && !others.length && !domains.length;
+  const results = [
+    table(accounts, "", accountCells),
+    ...lists.map(({ note }) => note),
+    table(others, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
+    table(domains, "", (one) => ({ [t`Domain`]: link(pathOf("domains", one), one) })),
+    !isAll && hint(t`There are too many domains to search them all. Add one, as in ${`${name}@example.org`}.`),
+    isAll && isEmpty && hint(t`Nobody in your domains has a name that begins like this. Check the spelling.`),
+  ];
+  return [breadcrumbs(), heading(text), element("section", {}, results)];
 }
 
 /** @param {Holder} holder */
@@ -56,33 +115,35 @@ async function lookUp(address) {
   return domain?.alias_of ? getOptional(pathOf("addresses", address.replace(/[^@]*$/, domain.alias_of))) : null;
 }
 
-/** Only suggests an account: a typing error must not open that of the catch-all. @param {string} address */
+/** Only suggests accounts: a typing error must not open that of the catch-all. @param {string} address */
 async function unknownAddressScreen(address) {
   const base = address.replace(/\+.*@/, "@");
   const near = (base !== address && (await lookUp(base))) || (await lookUp(`*@${domainOf(address)}`));
+  const { accounts, note } = await accountsBeginning(domainOf(address), address.replace(/@.*/, ""));
   return [
     breadcrumbs(),
     heading(address),
-    notice("warning", "Nobody has this address. Check the spelling, or look through its domain."),
-    near?.holder && paragraph(`Mail for ${near.address} goes to `, link(holderPath(near.holder), near.holder.address), "."),
+    notice("warning", t`Nobody has this address. Check the spelling, or look through its domain.`),
+    near?.holder && paragraph(rich`Mail for ${near.address} goes to ${link(holderPath(near.holder), near.holder.address)}.`),
+    accounts.length > 0 && card(t`Addresses that begin like this`, null, table(accounts, "", accountCells), note),
   ];
 }
 
 /** @param {string} address */
-async function searchScreen(address) {
+async function addressScreen(address) {
   const hash = location.hash;
   const held = await lookUp(address);
   if (!held) return unknownAddressScreen(address);
   const { holder } = held;
-  if (!holder) throw new Error(`${address} is an alias of an account outside your domains. Ask the site's staff.`);
+  if (!holder) throw new Error(t`${address} is an alias of an account outside your domains. Ask the site's staff.`);
   if (holder.removed) {
     return [
       breadcrumbs(domainOf(holder.address)),
-      titleBar(holder.address, badge("problem", "Removed"), !holder.team && restoreAccountButton(holder)),
-      !holder.team && hint("The domain's administrator can restore this account until its retention period ends."),
+      titleBar(holder.address, badge("problem", t`Removed`), !holder.team && restoreAccountButton(holder)),
+      !holder.team && hint(t`The domain's administrator can restore this account until its retention period ends.`),
     ];
   }
-  // The ID stays with the account if it is renamed. Replacing the entry keeps Back working.
-  if (location.hash === hash) history.replaceState(null, "", `#${holderPath(holder)}`);
+  // The ID stays with the account if it is renamed.
+  arriveAt(hash, holderPath(holder));
   return holder.team ? teamScreen(holder.id) : accountScreen(holder.id);
 }

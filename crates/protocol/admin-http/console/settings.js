@@ -7,8 +7,8 @@ function allTargets({ targets, inactive = [] }) {
 
 /** @param {Targets} list @param {string} address */
 function targetState({ pending, inactive }, address) {
-  if (inactive?.includes(address)) return badge("warning", "Skipped");
-  return pending?.includes(address) && badge("warning", "Does not exist yet");
+  if (inactive?.includes(address)) return badge("warning", t`Skipped`);
+  return pending?.includes(address) && badge("warning", t`Does not exist yet`);
 }
 
 /** @param {string[]} addresses @param {string[]} others */
@@ -22,24 +22,25 @@ function addressesExcept(addresses, others) {
  * @param {(script: InventoryItem) => string | false} effectOf @param {string} [ifNone]
  */
 function scriptNotices(scripts, effectOf, ifNone) {
-  if (!scripts) return hint(ifNone && "Nothing is set here. ", "A filter script can do this too; your role cannot see those.");
+  if (!scripts)
+    return hint(
+      sentences(Boolean(ifNone) && t`Nothing is set here.`, t`A filter script can do this too; your role cannot see those.`),
+    );
   const notices = scripts
     .filter(effectOf)
-    .map((script) =>
-      notice("warning", `The filter script ${script.name} ${effectOf(script)}. Change it in webmail or a mail program.`),
-    );
+    .map((script) => notice("warning", sentences(effectOf(script), t`Change it in webmail or a mail program.`)));
   return notices.length ? notices : ifNone && hint(ifNone);
 }
 
 /** @param {InventoryItem} script */
-function forwardingEffect({ targets, unknown_targets }) {
-  const all = unknown_targets ? [...targets, "addresses that cannot be shown"] : targets;
-  return all.length > 0 && `can forward mail to ${all.join(", ")}`;
+function forwardingEffect({ name, targets, unknown_targets }) {
+  const all = unknown_targets ? [...targets, t`addresses that cannot be shown`] : targets;
+  return all.length > 0 && t`The filter script ${name} can forward mail to ${all.join(", ")}.`;
 }
 
 /** @param {InventoryItem} script */
-function replyingEffect({ replies }) {
-  return replies && "can send automatic replies";
+function replyingEffect({ name, replies }) {
+  return replies && t`The filter script ${name} can send automatic replies.`;
 }
 
 /** @param {Account} account */
@@ -55,12 +56,12 @@ function editForward(account, forward) {
   const old = allTargets(forward);
   const keptCopy = forward.keep_copy || !old.length;
   ask({
-    title: `Forward the mail of ${account.address}`,
+    title: t`Forward the mail of ${account.address}`,
     fields: [
-      textArea("Forward to", "targets", old.join("\n"), "One address on each line, at most 10."),
-      checkbox("Keep a copy in this account", "keep", keptCopy),
+      textArea(t`Forward to`, "targets", old.join("\n"), t`One address on each line, at most 10.`),
+      checkbox(t`Keep a copy in this account`, "keep", keptCopy),
     ],
-    verb: "Save",
+    verb: t`Save`,
     action: ({ targets, keep }) => {
       const wanted = parseAddresses(targets);
       // Sending a skipped target again would give the mail to the next holder of its address.
@@ -70,10 +71,11 @@ function editForward(account, forward) {
         keep_copy: Boolean(keep) === keptCopy ? undefined : Boolean(keep),
       };
       return call("PATCH", accountPath(account, "forward"), change).catch((error) => {
-        throw new Error(error.message.replace(/^Entry (\d+)/, (_ = "", number = "") => `"${change.add[Number(number) - 1]}"`));
+        const faulty = change.add[error.entry];
+        throw faulty ? new Error(t`"${faulty}" is not an address such as anna@example.org.`) : error;
       });
     },
-    done: "Saved the forward.",
+    done: t`Saved the forward.`,
   });
 }
 
@@ -84,16 +86,16 @@ async function forwardCard(account, scripts) {
   const forward = await get(path);
   const targets = allTargets(forward);
   const edit =
-    mayOrOwns("provision") && button(targets.length ? "Edit forward" : "Set forward", () => editForward(account, forward));
-  if (!targets.length) return card("Forward", edit, scriptNotices(scripts, forwardingEffect, "No forward is set."));
-  const text = `New mail no longer goes to ${targets.join(", ")}.`;
-  const remove = () => askToDelete("Remove", `the forward of ${account.address}`, text, path, "Removed the forward.");
+    mayOrOwns("provision") && button(targets.length ? t`Edit forward` : t`Set forward`, () => editForward(account, forward));
+  if (!targets.length) return card(t`Forwarding`, edit, scriptNotices(scripts, forwardingEffect, t`No forward is set.`));
+  const text = t`New mail no longer goes to ${targets.join(", ")}.`;
+  const remove = () => askToDelete(t`Remove the forward of ${account.address}?`, t`Remove`, text, path, t`Removed the forward.`);
   return card(
-    "Forward",
-    [edit, mayOrOwns("support") && button("Remove forward", remove, "problem")],
+    t`Forwarding`,
+    [edit, mayOrOwns("support") && button(t`Remove forward`, remove, "problem")],
     facts({
-      To: targets.map((address) => box("row", address, targetState(forward, address))),
-      Copy: forward.keep_copy ? "Kept in this account" : badge("warning", "None is kept"),
+      [t`To`]: targets.map((address) => box("row", address, targetState(forward, address))),
+      [t`Local copy`]: forward.keep_copy ? t`Kept in this account` : badge("warning", t`None is kept`),
     }),
     scriptNotices(scripts, forwardingEffect),
   );
@@ -102,19 +104,19 @@ async function forwardCard(account, scripts) {
 /** @param {Account} account @param {Vacation?} vacation */
 function editVacation(account, vacation) {
   ask({
-    title: `Vacation reply of ${account.address}`,
+    title: t`Out-of-office reply of ${account.address}`,
     fields: [
-      optionalField("Subject", "subject", { value: vacation?.subject }, "Leave it empty to repeat the sender's subject."),
-      textArea("Text", "text", vacation?.text ?? ""),
+      optionalField(t`Subject`, "subject", { value: vacation?.subject }, t`Leave it empty to repeat the sender's subject.`),
+      textArea(t`Text`, "text", vacation?.text ?? ""),
       optionalField(
-        "Start",
+        t`Start`,
         "start",
         { type: "datetime-local", value: toLocalTime(vacation?.start) },
-        "Leave it empty to start now.",
+        t`Leave it empty to start now.`,
       ),
-      optionalField("End", "end", { type: "datetime-local", value: toLocalTime(vacation?.end) }, "Leave it empty for no end."),
+      optionalField(t`End`, "end", { type: "datetime-local", value: toLocalTime(vacation?.end) }, t`Leave it empty for no end.`),
     ],
-    verb: "Save",
+    verb: t`Save`,
     action: async ({ subject, text, start, end }) => {
       const path = accountPath(account, "vacation");
       // An unchanged field may be rounded or out of date, so the server's value stays.
@@ -125,7 +127,7 @@ function editVacation(account, vacation) {
       if (end !== toLocalTime(vacation?.end)) reply.end = fromLocalTime(end);
       await call("PUT", path, reply);
     },
-    done: "Saved the vacation reply.",
+    done: t`Saved the reply.`,
   });
 }
 
@@ -134,19 +136,26 @@ async function vacationCard(account, scripts) {
   const path = accountPath(account, "vacation");
   /** @type {Vacation?} */
   const vacation = await getOptional(path);
-  const edit = mayOrOwns("support") && button(vacation ? "Edit reply" : "Set reply", () => editVacation(account, vacation));
-  if (!vacation) return card("Vacation reply", edit, scriptNotices(scripts, replyingEffect, "No vacation reply is set."));
+  const edit = mayOrOwns("support") && button(vacation ? t`Edit reply` : t`Set reply`, () => editVacation(account, vacation));
+  if (!vacation)
+    return card(t`Out-of-office reply`, edit, scriptNotices(scripts, replyingEffect, t`No out-of-office reply is set.`));
   const remove = () =>
-    askToDelete("Remove", `the vacation reply of ${account.address}`, "Its text is not kept.", path, "Removed the reply.");
+    askToDelete(
+      t`Remove the out-of-office reply of ${account.address}?`,
+      t`Remove`,
+      t`Its text is not kept.`,
+      path,
+      t`Removed the reply.`,
+    );
   const { subject, text, start, end } = vacation;
   return card(
-    "Vacation reply",
-    edit && [edit, button("Remove reply", remove, "problem")],
+    t`Out-of-office reply`,
+    edit && [edit, button(t`Remove reply`, remove, "problem")],
     facts({
-      Subject: subject,
-      Text: box("lines", text),
-      Start: start && moment(start),
-      End: end ? moment(end) : "When it is removed",
+      [t`Subject`]: subject,
+      [t`Text`]: box("lines", text),
+      [t`Start`]: start && moment(start),
+      [t`End`]: end ? moment(end) : t`When it is removed`,
     }),
   );
 }
@@ -154,33 +163,33 @@ async function vacationCard(account, scripts) {
 /** @param {string} domain @param {{id: string, address: string}} [holder] Asked for if left out. */
 function addAlias(domain, holder) {
   ask({
-    title: `Add an alias to ${holder?.address ?? domain}`,
+    title: t`Add an alias to ${holder?.address ?? domain}`,
     fields: [
-      field("Alias", "alias", {}, `Such as sales@${domain}, or *@${domain} for all unknown addresses.`),
-      !holder && field("Account or team address", "target"),
+      field(t`Alias`, "alias", {}, t`Such as sales@${domain}, or *@${domain} for all unknown addresses.`),
+      !holder && field(t`Account or team address`, "target"),
     ],
-    verb: "Add",
+    verb: t`Add`,
     action: ({ alias, target }) =>
       call("PUT", pathOf("accounts", holder?.id ?? inDomain(target, domain), "aliases", inDomain(alias, domain))),
-    done: "Added the alias.",
+    done: t`Added the alias.`,
   });
 }
 
 /** @param {{id: string, address: string}} holder @param {string} alias */
 function removeAliasButton(holder, alias) {
-  const text = `Its mail no longer reaches ${holder.address}.`;
+  const text = t`Its mail no longer reaches ${holder.address}.`;
   const remove = () =>
-    askToDelete("Remove", `the alias ${alias}`, text, accountPath(holder, "aliases", alias), `Removed ${alias}.`);
-  return may("provision") && rowButton("Remove", alias, remove);
+    askToDelete(t`Remove the alias ${alias}?`, t`Remove`, text, accountPath(holder, "aliases", alias), t`Removed ${alias}.`);
+  return may("provision") && rowButton(t`Remove`, alias, remove);
 }
 
 /** @param {Account} account */
 function aliasesCard(account) {
-  const list = table(account.aliases, "The account has no other address.", (alias) => ({
-    Alias: alias,
-    Action: removeAliasButton(account, alias),
+  const list = table(account.aliases, t`The account has no other address.`, (alias) => ({
+    [t`Alias`]: alias,
+    [ACTION]: removeAliasButton(account, alias),
   }));
-  return card("Aliases", may("provision") && button("Add alias", () => addAlias(domainOf(account.address), account)), list);
+  return card(t`Aliases`, may("provision") && button(t`Add alias`, () => addAlias(domainOf(account.address), account)), list);
 }
 
 /** @param {string} title @param {Quota} quota @param {string} text @param {(change: Partial<Quota>) => Promise<unknown>} save */
@@ -190,13 +199,13 @@ function editQuota(title, quota, text, save) {
     title,
     text,
     fields: [
-      optionalField("Storage in GiB", "storage", { type: "number", min: "0", step: "any", value: shown }),
-      optionalField("Messages", "messages", { type: "number", min: "1", value: quota.messages?.toString() }),
+      optionalField(t`Storage in GiB`, "storage", { type: "number", min: "0", step: "any", value: shown }),
+      optionalField(t`Messages`, "messages", { type: "number", min: "1", value: quota.messages?.toString() }),
     ],
-    verb: "Save",
+    verb: t`Save`,
     action: async ({ storage, messages }) => {
       const bytes = storage ? Math.round(Number(storage) * GIB) : null;
-      if (bytes === 0) throw new Error(`A quota of 0 would refuse all mail. ${text}`);
+      if (bytes === 0) throw new Error(sentences(t`A quota of 0 would refuse all mail.`, text));
       const count = messages ? Number(messages) : null;
       // An unchanged field may be rounded or out of date, so it is not sent.
       await save({
@@ -204,7 +213,7 @@ function editQuota(title, quota, text, save) {
         messages: count === quota.messages ? undefined : count,
       });
     },
-    done: "Saved the quota.",
+    done: t`Saved the quota.`,
   });
 }
 
@@ -214,7 +223,7 @@ function settingsTab(account) {
   return loaded(
     scripts.then((all) => forwardCard(account, all)),
     scripts.then((all) => vacationCard(account, all)),
-    !isOwner() && aliasesCard(account),
+    aliasesCard(account),
     may("provision") && lifecycleCard(account),
   );
 }

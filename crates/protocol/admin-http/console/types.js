@@ -49,3 +49,19 @@
  * @typedef {{accounts: number, messages: number, gone: number, withheld: number, evicted_bytes: number, evicted_messages: number,
  *   matches: Match[], failures: {account: string?, reason: string}[]}} Totals
  */
+/**
+ * @typedef {{time: string, accounts: number, storage_bytes: number, messages: number, nearly_full: number, dormant: number,
+ *   suspended: number}} Summary
+ */
+/**
+ * @typedef {{name: string, zone: string, site: string, state: string, version: string, leads: number, replicas: number,
+ *   used_percent: number?, free_bytes: number?}} StorageNode
+ */
+/**
+ * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], unchecked: string[], nodes: StorageNode[],
+ *   proxies: number, groups: number, mail_bytes: number?, queued_mail: number?,
+ *   moves: {group: number, from: string?, to: string?, mail_bytes: number?}[],
+ *   splits: {group: number, new_group: number?, slots_left: number, waits_because: string?}[],
+ *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster
+ */
+/** @typedef {{cluster: Cluster, totals: {domains: number, accounts: number}?}} Site */

@@ -3,6 +3,8 @@
 /** @typedef {"" | "ok" | "warning" | "problem"} Mood */
 
 const ANNOUNCEMENT_MS = 8000;
+/** The column of a table that has its buttons. */
+const ACTION = t`Action`;
 
 /** @param {Content[]} content */
 function paragraph(...content) {
@@ -46,6 +48,11 @@ function link(path, text) {
   return element("a", { href: `#${path}` }, text);
 }
 
+/** @param {string} text */
+function helpLink(text) {
+  return SITE.helpUrl && element("a", { href: SITE.helpUrl, target: "_blank", rel: "noreferrer" }, text);
+}
+
 /** Runs one action of a button at a time. `disabled` would drop the focus. @param {Element} control @param {() => unknown} action */
 async function whileBusy(control, action) {
   if (control.ariaDisabled) return;
@@ -76,15 +83,15 @@ function heading(text) {
 
 /** @param {string} title @param {Content} state @param {Content[]} actions */
 function titleBar(title, state, ...actions) {
-  return box("row spread", box("row", heading(title), state), box("row", ...actions, button("Refresh", render)));
+  return box("row spread", box("row", heading(title), state), box("row", ...actions, button(t`Refresh`, render)));
 }
 
 /** @param {string} domain */
 function breadcrumbs(domain = "") {
   return element(
     "nav",
-    { "aria-label": "Breadcrumbs" },
-    link("/staff", "Domains"),
+    { "aria-label": t`Breadcrumbs` },
+    link("/domains", t`Domains`),
     domain && [" / ", link(pathOf("domains", domain), domain)],
   );
 }
@@ -118,7 +125,7 @@ function table(items, ifEmpty, cellsOf) {
   if (!items.length) return ifEmpty && hint(ifEmpty);
   const rows = items.map(cellsOf);
   const columns = Object.keys(rows[0]).filter((name) => rows.some((row) => present([row[name]]).length));
-  const head = columns.map((name) => element("th", { scope: "col" }, box(name === "Action" ? "unseen" : "", name)));
+  const head = columns.map((name) => element("th", { scope: "col" }, box(name === ACTION ? "unseen" : "", name)));
   const body = rows.map((row) =>
     element(
       "tr",
@@ -126,47 +133,57 @@ function table(items, ifEmpty, cellsOf) {
       columns.map((name) => cell(name, row[name])),
     ),
   );
-  const isWide = columns.filter((name) => name !== "Action").length > 2;
+  const isWide = columns.filter((name) => name !== ACTION).length > 2;
   return element("table", { class: isWide && "wide" }, element("thead", {}, element("tr", {}, head)), element("tbody", {}, body));
 }
 
 /** @param {string} column @param {Content} content */
 function cell(column, content) {
   if (!present([content]).length) return element("td");
-  return column === "Action" ? element("td", {}, box("row", content)) : element("td", { "data-label": column }, box("", content));
+  return column === ACTION ? element("td", {}, box("row", content)) : element("td", { "data-label": column }, box("", content));
 }
 
 /** The cursor is in the location, so Back leads to the previous page. @param {Page<unknown>} page */
 function pager({ next }) {
   const { path, query } = route();
-  const first = query.after && link(withQuery(path, { ...query, after: null }), "First page");
-  return box("row spread", first, next && link(withQuery(path, { ...query, after: next }), "Next page"));
+  const first = query.after && link(withQuery(path, { ...query, after: null }), t`First page`);
+  return box("row spread", first, next && link(withQuery(path, { ...query, after: next }), t`Next page`));
 }
 
 /** @param {number} used @param {number?} limit @param {(amount: number) => string} format */
 function gauge(used, limit, format) {
   if (limit === null) return format(used);
-  const mood = used >= limit ? "problem" : used >= limit * 0.9 && "warning";
-  const bar = element("progress", { class: mood, value: String(used), max: String(limit), "aria-hidden": "true" });
-  return [`${format(used)} of ${format(limit)}`, bar];
+  return [t`${format(used)} of ${format(limit)}`, bar(used, limit)];
 }
 
-/** @param {{path: string, label: string}[]} tabs @param {string} chosen */
+/** @param {number} used @param {number} limit */
+function bar(used, limit) {
+  const mood = used >= limit ? "problem" : used >= limit * 0.9 && "warning";
+  return element("progress", { class: mood, value: String(used), max: String(limit), "aria-hidden": "true" });
+}
+
+/** One large figure. @param {string} label @param {Content} value @param {Content} note */
+function tile(label, value, note) {
+  return box("", aside(label), element("strong", {}, value), aside(note));
+}
+
+/** @param {{path: string, label: string}[]} tabs @param {string} chosen Its path. */
 function tabBar(tabs, chosen) {
   const links = tabs.map(({ path, label }) =>
-    element("a", { href: `#${path}`, "aria-current": label === chosen && "page" }, label),
+    element("a", { href: `#${path}`, "aria-current": path === chosen && "page" }, label),
   );
-  return element("nav", { class: "tabs", "aria-label": "Sections" }, links);
+  return element("nav", { class: "tabs", "aria-label": t`Sections` }, links);
 }
 
 /**
  * Shows the tab that the location names, or the first.
- * @template T @param {string} base @param {T} subject @param {Record<string, false | ((subject: T) => Promise<Content>)>} views
+ * @template T @param {string} base @param {T} subject
+ * @param {Record<string, false | [string, (subject: T) => Promise<Content>]>} views Labels and views, by their names in the location.
  */
 async function tabbed(base, subject, views) {
-  const tabs = Object.entries(views).flatMap(([label, view]) =>
-    view ? { label, view, path: `${base}/${label.toLowerCase().replace(" ", "-")}` } : [],
+  const tabs = Object.entries(views).flatMap(([name, tab]) =>
+    tab ? { label: tab[0], view: tab[1], path: `${base}/${name}` } : [],
   );
   const chosen = tabs.find(({ path }) => path === `${base}/${route().tab}`) ?? tabs[0];
-  return present([tabBar(tabs, chosen.label), await chosen.view(subject).catch(errorNotice)]);
+  return present([tabBar(tabs, chosen.path), await chosen.view(subject).catch(errorNotice)]);
 }

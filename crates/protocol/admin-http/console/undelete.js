@@ -4,18 +4,19 @@ const DELETED_SHOWN_MAX = 50;
 
 /** @param {DeletedMail} found */
 function describeDeleted({ messages, mailboxes }) {
-  return counted(messages, "message") + (mailboxes.length ? ` and ${counted(mailboxes.length, "folder")}` : "");
+  const mail = counted(messages, t`message|messages`);
+  return mailboxes.length ? t`${mail} and ${counted(mailboxes.length, t`folder|folders`)}` : mail;
 }
 
 /** @param {Account} account @param {object} filter @param {string} what */
 function restoreMail(account, filter, what) {
   ask({
-    title: `Restore ${what} to ${account.address}?`,
-    text: "Messages return to the folders that they were deleted from, and count against the quota again.",
-    verb: "Restore",
+    title: t`Restore ${what} to ${account.address}?`,
+    text: t`Messages return to the folders that they were deleted from, and count against the quota again.`,
+    verb: t`Restore`,
     action: async () => {
       const restored = await call("POST", accountPath(account, "deleted-mail", "restore"), filter);
-      announce(`Restored ${describeDeleted(restored)}.`);
+      announce(t`Restored ${describeDeleted(restored)}.`);
     },
   });
 }
@@ -27,9 +28,9 @@ async function deletedList(account) {
   const found = await get(accountPath(account, "deleted-mail"), filter);
   if (!found.messages && !found.mailboxes.length) {
     const advice = filter.mailbox
-      ? "A folder needs its exact, current and whole name, such as Projects/Bridge. Try again without one."
-      : "Missing mail may still be in Trash or Junk; the history shows where it went.";
-    return hint(`No deleted mail matches. ${advice}`);
+      ? t`A folder needs its exact, current and whole name, such as Projects/Bridge. Try again without one.`
+      : t`Missing mail may still be in Trash or Junk; the history shows where it went.`;
+    return hint(sentences(t`No deleted mail matches.`, advice));
   }
   // Mail that is deleted after this count is not part of what gets confirmed. The times have whole seconds.
   const last = Math.max(...[...found.latest, ...found.mailboxes].map(({ deleted }) => Date.parse(deleted)));
@@ -39,33 +40,33 @@ async function deletedList(account) {
   return [
     box(
       "notice row spread",
-      `${what} can be restored.`,
-      mayOrOwns("support") && button("Restore these", () => restoreMail(account, filter, what), "primary"),
+      t`${what} can be restored.`,
+      mayOrOwns("support") && button(t`Restore these`, () => restoreMail(account, filter, what), "primary"),
     ),
     table(found.mailboxes, "", ({ name, deleted, messages }) => ({
-      "Deleted folder": name,
-      Deleted: moment(deleted),
-      Messages: formatCount(messages),
-      Action:
+      [t`Deleted folder`]: name,
+      [t`Deleted`]: moment(deleted),
+      [t`Messages`]: formatCount(messages),
+      [ACTION]:
         mayOrOwns("support") &&
-        rowButton("Restore", name, () => restoreMail(account, { ...filter, mailbox: name }, `the folder ${name}`)),
+        rowButton(t`Restore`, name, () => restoreMail(account, { ...filter, mailbox: name }, t`the folder ${name}`)),
     })),
     table(latest, "", ({ uid, mailbox, deleted, size_bytes, sender, subject }) => ({
-      "Deleted from": mailbox ?? "An unknown folder",
-      Deleted: moment(deleted),
-      Message: [subject, aside(sender)],
-      Size: formatSize(size_bytes),
-      Action:
+      [t`Deleted from`]: mailbox ?? t`An unknown folder`,
+      [t`Deleted`]: moment(deleted),
+      [t`Message`]: [subject, aside(sender)],
+      [t`Size`]: formatSize(size_bytes),
+      [ACTION]:
         uid !== null &&
         mayOrOwns("support") &&
-        rowButton("Restore", subject || `message ${uid}`, () => restoreMail(account, { uid }, "1 message")),
+        rowButton(t`Restore`, subject || t`message ${uid}`, () => restoreMail(account, { uid }, counted(1, t`message|messages`))),
     })),
-    found.messages > latest.length && hint(`These are the latest ${latest.length}.`),
+    found.messages > latest.length && hint(t`These are the latest ${latest.length}.`),
   ];
 }
 
 /** @param {Account} account */
 async function deletedTab(account) {
-  const filter = filterForm(filterField("Folder", "mailbox"), periodFields());
-  return card("Deleted mail", null, filter, await deletedList(account).catch(errorNotice));
+  const filter = filterForm(filterField(t`Folder`, "mailbox"), periodFields());
+  return card(t`Deleted mail`, null, filter, await deletedList(account).catch(errorNotice));
 }

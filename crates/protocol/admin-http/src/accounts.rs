@@ -21,10 +21,12 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::callers::Admin;
+use crate::credentials::check_strength;
 use crate::input::{self, AccountPath, Body, object};
 use crate::problem::Problem;
 use crate::role::Shared;
 use crate::routes::Routes;
+use crate::tickets::has_ticket;
 use crate::views::{Account, Quota, Time};
 
 const KEY_BYTES_MAX: usize = 255;
@@ -134,8 +136,12 @@ async fn create_account(
     headers: HeaderMap,
     Body(new): Body<NewAccount>,
 ) -> Result<impl IntoResponse, Problem> {
+    let address = input::new_address("address", &new.address)?;
+    if let Some(typed) = new.password.as_ref().filter(|_| has_ticket(&headers)) {
+        check_strength(typed, Some(&address))?;
+    }
     let add = AccountAdd {
-        address: input::new_address("address", &new.address)?,
+        address,
         secret: input::secret(new.password, new.password_hash)?,
         limits: new
             .quota

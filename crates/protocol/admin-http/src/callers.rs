@@ -1,4 +1,4 @@
-//! Finds out who sends a request: the holder of a token, a user with a password, or a person with an ID token.
+//! Finds out who sends a request: the holder of a token, a user with a password, a person with an ID token, or a console with a ticket.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, Login, LoginFailure};
+use mailstore::time::Timestamp;
 use oauth::Identity;
 use sasl::{Mechanism, Secret};
 use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
@@ -21,7 +22,7 @@ use zeroize::Zeroizing;
 use crate::problem::Problem;
 use crate::role::{PROTOCOL, Shared};
 
-const BEARER: &str = "Bearer realm=\"facteur\"";
+pub(crate) const BEARER: &str = "Bearer realm=\"facteur\"";
 const NO_ACCOUNT: &str =
     "this login has no account that can be used from here, or the account was secured since; log in again";
 const BASIC: &str = "Basic realm=\"facteur\", charset=\"UTF-8\"";
@@ -33,7 +34,7 @@ pub(crate) struct Admin(pub(crate) Guard);
 pub(crate) struct Owner(pub(crate) Guard, pub(crate) AccountSelector);
 
 /// Returns the credentials of this scheme in the `Authorization` header.
-fn credentials<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+pub(crate) fn credentials<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
     let (given, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     given.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
 }
@@ -48,8 +49,11 @@ impl Shared {
         (self.parts.topology)().ok_or_else(|| Problem::unavailable("the node is starting"))
     }
 
-    /// Returns the valid token of a request.
+    /// Returns the valid token that a request has, or that its ticket stands for.
     pub(crate) fn token(&self, headers: &HeaderMap) -> Result<ApiToken, Problem> {
+        if let Some(holder) = self.ticket_holder(headers)? {
+            return self.token_of(holder);
+        }
         let refuse = |code, detail| Problem::unauthenticated(BEARER, code, detail);
         let secret = credentials(headers, "Bearer");
         let secret = secret.ok_or_else(|| refuse("no_token", "send `Authorization: Bearer TOKEN`"))?;
@@ -61,7 +65,7 @@ impl Shared {
         }
     }
 
-    fn check_self_service(&self) -> Result<(), Problem> {
+    pub(crate) fn check_self_service(&self) -> Result<(), Problem> {
         if !self.options.self_service {
             return Err(Problem::new(
                 StatusCode::FORBIDDEN,
@@ -78,15 +82,15 @@ impl Shared {
     }
 
     /// Returns whom the request's ID token names, with the hash of their API token; `None` if it has no such token.
-    async fn identity(&self, headers: &HeaderMap) -> Result<Option<(Identity, ApiTokenHash)>, Problem> {
+    pub(crate) async fn identity(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<Option<(Identity, ApiTokenHash)>, Problem> {
         let jwt = credentials(headers, "Bearer").filter(|token| token.contains('.'));
-        let Some((provider, jwt)) = self.parts.single_sign_on.as_ref().zip(jwt) else {
+        let Some((issuers, jwt)) = self.parts.single_sign_on.as_ref().zip(jwt) else {
             return Ok(None);
         };
-        let verified = provider
-            .issuers
-            .identity(&Secret::new(jwt.to_owned()), &provider.client_id)
-            .await;
+        let verified = issuers.identity(&Secret::new(jwt.to_owned())).await;
         let verified =
             verified.map_err(|_| Problem::unavailable("the identity provider does not respond"))?;
         let identity = verified.map_err(|fault| {
@@ -99,7 +103,7 @@ impl Shared {
                 ),
             )
         })?;
-        let hash = tokens::subject_hash(provider.issuers.main.url(), &identity.subject);
+        let hash = tokens::subject_hash(issuers.main.url(), &identity.subject);
         Ok(Some((identity, hash)))
     }
 
@@ -118,8 +122,41 @@ impl Shared {
         })
     }
 
+    /// Logs a user in with the request's ID token or password. Also returns when that token expires.
+    pub(crate) async fn user_login(
+        &self,
+        headers: &HeaderMap,
+        origin: &Origin,
+    ) -> Result<(Login, Option<Timestamp>), Problem> {
+        if let Some(token) = credentials(headers, "Bearer")
+            && let Some((identity, _)) = self.identity(headers).await?
+        {
+            if let Err(cause) = identity.user {
+                tracing::info!(subject = identity.subject, %cause, "refused single sign-on");
+                return Err(Problem::unauthenticated(BEARER, "no_address", &cause.to_string()));
+            }
+            return Ok((self.sign_on(token, origin).await?, Some(identity.expires)));
+        }
+        let missing = || {
+            Problem::unauthenticated(
+                BASIC,
+                "no_password",
+                "send the address and password with HTTP Basic",
+            )
+        };
+        let decoded = credentials(headers, "Basic").and_then(|text| BASE64_STANDARD.decode(text).ok());
+        let pair = Zeroizing::new(decoded.ok_or_else(missing)?);
+        let mut halves = pair.splitn(2, |byte| *byte == b':');
+        let (user, password) = halves.next().zip(halves.next()).ok_or_else(missing)?;
+        Ok((
+            self.log_in(&self.self_service_logins, origin, user, password)
+                .await?,
+            None,
+        ))
+    }
+
     /// Logs a user in with their verified ID token like any other login, with the same rules, history and log.
-    async fn sign_on(&self, token: &str, origin: &Origin) -> Result<Owner, Problem> {
+    async fn sign_on(&self, token: &str, origin: &Origin) -> Result<Login, Problem> {
         self.check_self_service()?;
         let logins = &self.self_service_logins;
         let client = (logins.protocol, origin.client);
@@ -135,14 +172,7 @@ impl Shared {
             }
             failure => refusal(failure),
         })?;
-        Ok(self.owner(&admitted.login, origin).await)
-    }
-
-    /// Ends the session of a login, and returns the ports for its user.
-    async fn owner(&self, login: &Login, origin: &Origin) -> Owner {
-        self.parts.authentication.logout(&login.caller()).await;
-        let guard = self.parts.ports.guard_for_login(login, origin.client.address);
-        Owner(guard, AccountSelector::Id(login.account))
+        Ok(self.without_session(admitted.login).await)
     }
 
     /// Checks a user's password like any other login, with the same throttle and log.
@@ -150,17 +180,26 @@ impl Shared {
         &self,
         logins: &Logins,
         origin: &Origin,
-        (user, password): (&[u8], &[u8]),
-    ) -> Result<Owner, Problem> {
+        user: &[u8],
+        password: &[u8],
+    ) -> Result<Login, Problem> {
         self.check_self_service()?;
         let client = (logins.protocol, origin.client);
         let exchange = logins.begin(&self.connections, client, &origin.protection, Mechanism::Plain);
-        let login = exchange
-            .password(user, password, None)
-            .await?
-            .map_err(refusal)?
-            .login;
-        Ok(self.owner(&login, origin).await)
+        let admitted = exchange.password(user, password, None).await?.map_err(refusal)?;
+        Ok(self.without_session(admitted.login).await)
+    }
+
+    /// Ends the session of a login, since a request needs none.
+    async fn without_session(&self, login: Login) -> Login {
+        self.parts.authentication.logout(&login.caller()).await;
+        login
+    }
+
+    /// Returns the ports for the user of a login.
+    pub(crate) fn owner(&self, login: &Login, origin: &Origin) -> Owner {
+        let guard = self.parts.ports.guard_for_login(login, origin.client.address);
+        Owner(guard, AccountSelector::Id(login.account))
     }
 }
 
@@ -211,24 +250,11 @@ impl FromRequestParts<Arc<Shared>> for Owner {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
-        if let Some(token) = credentials(&parts.headers, "Bearer")
-            && shared.identity(&parts.headers).await?.is_some()
-        {
-            return shared.sign_on(token, origin(parts)?).await;
+        let origin = origin(parts)?;
+        if let Some(holder) = shared.ticket_holder(&parts.headers)? {
+            return shared.owner_of(holder, origin).await;
         }
-        let missing = || {
-            Problem::unauthenticated(
-                BASIC,
-                "no_password",
-                "send the address and password with HTTP Basic",
-            )
-        };
-        let decoded = credentials(&parts.headers, "Basic").and_then(|text| BASE64_STANDARD.decode(text).ok());
-        let pair = Zeroizing::new(decoded.ok_or_else(missing)?);
-        let mut halves = pair.splitn(2, |byte| *byte == b':');
-        let given = halves.next().zip(halves.next()).ok_or_else(missing)?;
-        shared
-            .log_in(&shared.self_service_logins, origin(parts)?, given)
-            .await
+        let (login, _) = shared.user_login(&parts.headers, origin).await?;
+        Ok(shared.owner(&login, origin))
     }
 }

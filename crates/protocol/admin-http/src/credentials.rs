@@ -3,7 +3,8 @@
 use admin_access::Guard;
 use axum::Json;
 use axum::extract::Path;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
+use mailstore::address::Address;
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{AccountSelector, Administration};
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,11 @@ use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
 use crate::routes::Routes;
+use crate::tickets::has_ticket;
 use crate::views::{AppPassword, Page};
+
+/// Minimum length of a password that a person chooses (NIST SP 800-63B).
+const PASSWORD_CHARS_MIN: usize = 8;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -55,6 +60,33 @@ pub(crate) struct AppPasswordPath {
 
 pub(crate) type Listed = Result<Json<Page<AppPassword>>, Problem>;
 pub(crate) type Created = Result<(StatusCode, Json<CreatedAppPassword>), Problem>;
+
+/// Refuses a password that is easy to guess.
+pub(crate) fn check_strength(password: &str, address: Option<&Address>) -> Result<(), Problem> {
+    if password.chars().count() >= PASSWORD_CHARS_MIN && !sasl::is_weak(password, address) {
+        return Ok(());
+    }
+    let detail =
+        format!("the new password is easy to guess, or has fewer than {PASSWORD_CHARS_MIN} characters");
+    Err(Problem::new(
+        StatusCode::UNPROCESSABLE_ENTITY,
+        "weak_password",
+        detail,
+    ))
+}
+
+/// Refuses a weak password that staff have typed into the console. Programs may set any, as in a migration.
+pub(crate) async fn check_typed_password(
+    headers: &HeaderMap,
+    ports: &Guard,
+    account: &AccountSelector,
+    password: Option<&str>,
+) -> Result<(), Problem> {
+    match password.filter(|_| has_ticket(headers)) {
+        Some(password) => check_strength(password, Some(&existing(ports, account).await?.account.address)),
+        None => Ok(()),
+    }
+}
 
 fn name(text: &str) -> Result<AppPasswordName, Problem> {
     AppPasswordName::parse(text)
@@ -111,8 +143,10 @@ pub(crate) fn routes() -> Routes {
 async fn set_password(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    headers: HeaderMap,
     Body(new): Body<NewPassword>,
 ) -> Result<StatusCode, Problem> {
+    check_typed_password(&headers, &ports, &path.selector()?, new.password.as_deref()).await?;
     let secret = input::secret(new.password, new.password_hash)?;
     let account = changeable(&ports, path.selector()?).await?;
     ports.account_set_secret(&account, secret).await?;

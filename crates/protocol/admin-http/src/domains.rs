@@ -1,4 +1,4 @@
-//! Domains, and the list of their accounts.
+//! Domains, their usage and their removed accounts.
 
 use axum::Json;
 use axum::extract::{Path, Query};
@@ -194,7 +194,6 @@ pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_domains, create_domain))
         .routes(routes!(get_domain, update_domain, delete_domain))
-        .routes(routes!(list_accounts))
         .routes(routes!(list_removed_accounts))
         .routes(routes!(get_domain_usage))
 }
@@ -282,23 +281,6 @@ async fn update_domain(
 async fn delete_domain(Admin(ports): Admin, Path(path): Path<DomainPath>) -> Result<StatusCode, Problem> {
     ports.domain_remove(&path.name()?).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// List the accounts of a domain by id
-#[utoipa::path(get, path = "/v1/domains/{domain}/accounts", tag = "accounts", params(DomainPath, Paging),
-    responses((status = 200, description = "One page.", body = Page<Account>)))]
-async fn list_accounts(
-    Admin(ports): Admin,
-    Path(path): Path<DomainPath>,
-    Query(paging): Query<Paging>,
-) -> Result<Json<Page<Account>>, Problem> {
-    let accounts = ports
-        .domain_accounts(&path.name()?, input::account_page(&paging)?)
-        .await?;
-    let items = accounts.map_ok(Account::from).try_collect().await?;
-    Ok(Json(Page::of(items, paging.limit()?, |account| {
-        account.id.clone()
-    })))
 }
 
 /// List the removed accounts of a domain that can still be restored, by id

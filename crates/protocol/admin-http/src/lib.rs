@@ -6,6 +6,7 @@
 //! Not here: who may do what, and the audit log, which are both in `admin-access`. Start reading at `routes.rs`.
 #![deny(missing_docs)]
 
+mod account_lists;
 mod accounts;
 mod addresses;
 mod callers;
@@ -15,6 +16,7 @@ mod domains;
 mod forwarding;
 mod input;
 mod locks;
+pub mod overview;
 mod problem;
 mod protocols;
 mod removals;
@@ -25,10 +27,13 @@ mod sessions;
 mod support;
 mod teams;
 mod throttle;
+mod tickets;
 mod tokens;
 mod undelete;
 mod unused_input;
 mod views;
 mod whoami;
 
-pub use role::{ApiOptions, ApiParts, SingleSignOn, server};
+pub use console::{ConsoleOptions, DEMO_TOKEN, Logo, MailServer};
+pub use role::{ApiOptions, ApiParts, server};
+pub use tickets::TicketSigner;

@@ -12,9 +12,12 @@ use mailstore::ports::Authentication;
 use opentelemetry::metrics::{Counter, Meter};
 use topology::Topology;
 
+use crate::console::ConsoleOptions;
 use crate::locks::Locks;
+use crate::overview::OverviewSource;
 use crate::routes;
 use crate::throttle::Throttle;
+use crate::tickets::TicketSigner;
 
 /// The protocol name in metrics and logs.
 pub(crate) const PROTOCOL: &str = "api";
@@ -35,10 +38,10 @@ pub struct ApiOptions {
     pub requests_per_second_max: u32,
     /// Whether users may manage their own credentials.
     pub self_service: bool,
-    /// Whether the web console is served.
-    pub has_console: bool,
     /// How those users log in.
     pub logins: LoginOptions,
+    /// Set if the web console is served.
+    pub console: Option<ConsoleOptions>,
 }
 
 /// What the API depends on.
@@ -49,20 +52,16 @@ pub struct ApiParts {
     pub authentication: Arc<dyn Authentication>,
     /// Returns the newest known topology, which holds the tokens.
     pub topology: Box<dyn Fn() -> Option<Arc<Topology>> + Send + Sync>,
-    /// Set if ID tokens are accepted.
-    pub single_sign_on: Option<SingleSignOn>,
+    /// Set if the ID tokens of their console client are accepted.
+    pub single_sign_on: Option<Arc<oauth::Issuers>>,
+    /// Signs the console's tickets.
+    pub tickets: Box<dyn TicketSigner>,
+    /// Describes the cluster.
+    pub overview: Box<dyn OverviewSource>,
     /// Changes the tokens.
     pub tokens: Box<dyn TokenStore>,
     /// The clock against which tokens expire, and the source of their secrets.
     pub environment: Arc<dyn Environment>,
-}
-
-/// Logins to the console with OpenID Connect.
-pub struct SingleSignOn {
-    /// Their main issuer is the provider.
-    pub issuers: Arc<oauth::Issuers>,
-    /// The console's client ID there, which is the audience of its tokens.
-    pub client_id: String,
 }
 
 /// The state of all handlers.

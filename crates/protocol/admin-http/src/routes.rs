@@ -23,8 +23,8 @@ use crate::problem::{PROBLEM_JSON, Problem};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
-    accounts, addresses, console, credentials, domains, forwarding, protocols, removals, self_service,
-    sessions, support, teams, tokens, undelete, unused_input, whoami,
+    account_lists, accounts, addresses, console, credentials, domains, forwarding, overview, protocols,
+    removals, self_service, sessions, support, teams, tickets, tokens, undelete, unused_input, whoami,
 };
 
 /// The routes of one module.
@@ -59,6 +59,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     let (router, mut document) = OpenApiRouter::with_openapi(Document::openapi())
         .merge(domains::routes())
         .merge(accounts::routes())
+        .merge(account_lists::routes())
         .merge(credentials::routes())
         .merge(sessions::routes())
         .merge(undelete::routes())
@@ -70,6 +71,8 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .merge(teams::routes())
         .merge(forwarding::routes())
         .merge(tokens::routes())
+        .merge(tickets::routes())
+        .merge(overview::routes())
         .merge(self_service::routes())
         .split_for_parts();
     // A series that begins with its first event would hide that event from `rate()`.

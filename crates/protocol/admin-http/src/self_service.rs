@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
+use admin_access::reports::Inventory;
 use axum::extract::{FromRequest, Path, Request, State};
 use axum::http::StatusCode;
-use axum::{Extension, Form};
+use axum::{Extension, Form, Json};
 use http_server::Origin;
+use mailstore::StoreError;
 use mailstore::address::Address;
-use mailstore::ports::Administration;
+use mailstore::ports::{Administration, SecretChange, SupportAdministration};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use crate::accounts::existing;
 use crate::callers::Owner;
 use crate::credentials::{self, Created, CreatedAppPassword, Listed, NewAppPassword};
 use crate::input::{Body, has_type};
@@ -21,8 +24,6 @@ use crate::routes::Routes;
 use crate::views::{AppPassword, Page};
 
 const FORM: &str = "application/x-www-form-urlencoded";
-/// Minimum length of a password that a user chooses (NIST SP 800-63B).
-const PASSWORD_CHARS_MIN: usize = 8;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -34,6 +35,40 @@ pub(crate) struct PasswordChange {
     /// At least 8 characters, and not easy to guess.
     #[schema(format = Password)]
     new_password: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OwnSecuring {
+    #[schema(format = Password)]
+    current_password: Option<String>,
+    /// At least 8 characters, and not easy to guess.
+    #[schema(format = Password)]
+    new_password: Option<String>,
+}
+
+impl PasswordChange {
+    /// Logs in with the current password, and returns the new one if it is acceptable.
+    async fn verify(self, shared: &Shared, origin: &Origin) -> Result<(Owner, SecretChange), Problem> {
+        credentials::check_strength(&self.new_password, Address::prepared(&self.username).as_ref())?;
+        let login = shared.log_in(
+            &shared.password_logins,
+            origin,
+            self.username.as_bytes(),
+            self.current_password.as_bytes(),
+        );
+        let owner = shared.owner(&login.await?, origin);
+        // Keeping the password is no change, so a help desk's stays temporary.
+        if self.new_password == self.current_password {
+            let detail = "the new password is the same as the current one";
+            return Err(Problem::new(
+                StatusCode::UNPROCESSABLE_ENTITY,
+                "weak_password",
+                detail,
+            ));
+        }
+        Ok((owner, crate::input::secret(Some(self.new_password), None)?))
+    }
 }
 
 /// Webmail plugins send a form.
@@ -57,6 +92,7 @@ impl<S: Send + Sync> FromRequest<S> for PasswordChange {
 pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(change_own_password))
+        .routes(routes!(secure_own_account))
         .routes(routes!(list_own_app_passwords, create_own_app_password))
         .routes(routes!(delete_own_app_password))
 }
@@ -73,31 +109,45 @@ async fn change_own_password(
     Extension(origin): Extension<Origin>,
     change: PasswordChange,
 ) -> Result<StatusCode, Problem> {
-    let (new, address) = (change.new_password, Address::prepared(&change.username));
-    if new.chars().count() < PASSWORD_CHARS_MIN || sasl::is_weak(&new, address.as_ref()) {
-        let detail =
-            format!("the new password is easy to guess, or has fewer than {PASSWORD_CHARS_MIN} characters");
-        return Err(Problem::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "weak_password",
-            detail,
-        ));
-    }
-    let given = (change.username.as_bytes(), change.current_password.as_bytes());
-    let Owner(ports, account) = shared.log_in(&shared.password_logins, &origin, given).await?;
-    // Keeping the password is no change, so a help desk's stays temporary.
-    if new == change.current_password {
-        let detail = "the new password is the same as the current one";
-        return Err(Problem::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "weak_password",
-            detail,
-        ));
-    }
-    ports
-        .account_set_secret(&account, crate::input::secret(Some(new), None)?)
-        .await?;
+    let (Owner(ports, account), secret) = change.verify(&shared, &origin).await?;
+    ports.account_set_secret(&account, secret).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Secure one's own account
+///
+/// Sets the password, ends all sessions and disables the whole inventory in one step. It deletes no mail and no script. If an identity
+/// source holds the password, change it there first, and send an empty object.
+#[utoipa::path(post, path = "/v1/me/secure", tag = "self-service", security(("password" = [])), request_body = OwnSecuring,
+    responses((status = 200, description = "What was disabled.", body = Inventory)))]
+async fn secure_own_account(
+    State(shared): State<Arc<Shared>>,
+    Extension(origin): Extension<Origin>,
+    Owner(ports, account): Owner,
+    Body(securing): Body<OwnSecuring>,
+) -> Result<Json<Inventory>, Problem> {
+    let secret = match (securing.current_password, securing.new_password) {
+        (None, None) => None,
+        // A ticket alone must not set a password: somebody else may have found the browser open.
+        (Some(current_password), Some(new_password)) => {
+            let change = PasswordChange {
+                username: existing(&ports, &account).await?.account.address.to_string(),
+                current_password,
+                new_password,
+            };
+            let (Owner(_, proven), secret) = change.verify(&shared, &origin).await?;
+            if proven != account {
+                return Err(StoreError::Unauthorized.into());
+            }
+            Some(secret)
+        }
+        _ => {
+            return Err(Problem::invalid(
+                "give both `current_password` and `new_password`, or neither",
+            ));
+        }
+    };
+    Ok(Json(ports.account_secure(&account, secret).await?.into()))
 }
 
 /// List one's own app passwords

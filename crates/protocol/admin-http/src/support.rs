@@ -3,7 +3,7 @@
 use admin_access::reports::{History, Inventory};
 use axum::Json;
 use axum::extract::{Path, Query};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use mailstore::mailbox::SpecialUse;
 use mailstore::ports::SupportAdministration;
 use mailstore::query::MailboxTree;
@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 
 use crate::accounts::changeable;
 use crate::callers::{Admin, Owner};
-use crate::credentials::NewPassword;
+use crate::credentials::{NewPassword, check_typed_password};
 use crate::input::{self, AccountPath, Body, Paging};
 use crate::problem::Problem;
 use crate::routes::Routes;
@@ -201,8 +201,10 @@ async fn get_own_mailboxes(Owner(ports, account): Owner) -> Result<Json<Page<Mai
 async fn secure_account(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    headers: HeaderMap,
     Body(new): Body<NewPassword>,
 ) -> Result<Json<Inventory>, Problem> {
+    check_typed_password(&headers, &ports, &path.selector()?, new.password.as_deref()).await?;
     let secret = match (new.password, new.password_hash) {
         (None, None) => None,
         (password, hash) => Some(input::secret(password, hash)?),

@@ -36,6 +36,10 @@ pub(crate) struct Page<T> {
 }
 
 impl<T> Page<T> {
+    pub(crate) fn new(items: Vec<T>, next: Option<String>) -> Self {
+        Self { items, next }
+    }
+
     /// Takes the items of a page, and one more if there is a next page.
     pub(crate) fn of(mut items: Vec<T>, limit: u16, cursor: impl Fn(&T) -> String) -> Self {
         let has_more = items.len() > usize::from(limit);

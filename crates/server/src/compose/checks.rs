@@ -5,6 +5,7 @@
 
 mod absence;
 mod heartbeats;
+mod overview;
 mod own_report;
 mod restart;
 mod status_page;

@@ -7,7 +7,7 @@ use http_client::HttpClient;
 use log_lines::with_causes;
 use mailstore::address::Address;
 use mailstore::ports::ClientCertificate;
-use oauth::{Issuer, Issuers};
+use oauth::{ConsoleClient, Issuer, Issuers};
 use sasl::ExternalVerifiers;
 use settings::{CertificateName, Settings};
 use tls::{ClientCas, Clock, MailClient, PresentedCertificate};
@@ -38,12 +38,32 @@ pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
             .into_iter()
             .map(connect)
             .collect(),
+        console: console_client(settings, &options, Arc::clone(&client))?,
         main: connect(options),
-        console_client: settings.console.client_id.clone(),
         domains: domains
             .map(|pair| (pair.name.to_lowercase(), pair.value.clone()))
             .collect(),
     })))
+}
+
+fn console_client(
+    settings: &Settings,
+    issuer: &oauth::IssuerOptions,
+    transport: Arc<HttpClient>,
+) -> Result<Option<ConsoleClient>, Failure> {
+    let console = &settings.console;
+    let Some(id) = console.client_id.clone() else {
+        return Ok(None);
+    };
+    // A node that serves no console only verifies its tokens.
+    let file = console.client_secret_file.as_ref().filter(|_| console.enabled);
+    let secret = file.map(|file| crate::options::read_required_secret("console.client_secret_file", file));
+    Ok(Some(ConsoleClient::new(
+        id,
+        secret.transpose()?,
+        issuer,
+        transport,
+    )))
 }
 
 /// Returns the verifiers of external credentials, using this issuer.

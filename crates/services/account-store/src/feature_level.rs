@@ -72,7 +72,10 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
         Command::Undelete(UndeleteCommand::Remove(remove))
-            if remove.may_evict || remove.remembers_marks || remove.withholds() =>
+            if remove.may_evict
+                || remove.remembers_marks
+                || remove.withholds()
+                || !remove.inherited.is_empty() =>
         {
             FeatureLevel::CONSOLE
         }
@@ -92,18 +95,7 @@ fn required_level(command: &Command) -> FeatureLevel {
             | AddressCommand::Activate { .. }
             | AddressCommand::Release { .. } => FeatureLevel::default(),
         },
-        Command::Domain(command) => match command {
-            DomainCommand::Create(change, _) | DomainCommand::Configure(change)
-                if change.fields.contains(&DomainField::Hosting) =>
-            {
-                FeatureLevel::IDENTITIES
-            }
-            DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::BORDERS,
-            DomainCommand::Configure(_)
-            | DomainCommand::Remove
-            | DomainCommand::ChangeMembers(_)
-            | DomainCommand::MarkPolicyApplied(_) => FeatureLevel::TENANTS,
-        },
+        Command::Domain(command) => needed_for_domains(command),
         Command::ImapSieveEvent(command) => match command {
             ImapSieveCommand::Trigger(_, command) => required_level(command).max(FeatureLevel::SCRIPTS),
             ImapSieveCommand::ScriptDecision(review) if review.delivery.has_fallbacks() => {
@@ -133,6 +125,28 @@ fn required_level(command: &Command) -> FeatureLevel {
             | SlotStep::Refuse => FeatureLevel::default(),
         },
         Command::Rows(RowsCommand::Install(_) | RowsCommand::Remove) => FeatureLevel::default(),
+    }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
+    match command {
+        DomainCommand::Create(change, _) | DomainCommand::Configure(change)
+            if change.fields.contains(&DomainField::Hosting) =>
+        {
+            FeatureLevel::IDENTITIES
+        }
+        DomainCommand::ChangeMembers(change)
+            if change.admitted.iter().any(|member| member.name.is_some()) =>
+        {
+            FeatureLevel::CONSOLE
+        }
+        DomainCommand::RecordSurvey(_) => FeatureLevel::CONSOLE,
+        DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::BORDERS,
+        DomainCommand::Configure(_)
+        | DomainCommand::Remove
+        | DomainCommand::ChangeMembers(_)
+        | DomainCommand::MarkPolicyApplied(_) => FeatureLevel::TENANTS,
     }
 }
 

@@ -10,7 +10,9 @@ use lru::LruCache;
 use mailstore::ports::{Caller, SessionInfo};
 use mailstore::time::Timestamp;
 use parking_lot::{Mutex, RwLock};
-use sasl::{ContentClaims, KeyRing, PassClaims, PassthroughClaims, SessionClaims, TokenSigner};
+use sasl::{
+    ConsoleClaims, ContentClaims, KeyRing, PassClaims, PassthroughClaims, SessionClaims, TokenSigner,
+};
 
 use crate::sessions::Entitlement;
 
@@ -98,6 +100,16 @@ impl Tokens {
     /// Returns the claims of a pass if it is authentic, issued to this presenter and unexpired.
     pub fn pass(&self, pass: &[u8], presenter: &str, now: Timestamp) -> Option<PassClaims> {
         self.keys().0.verify_pass(pass, presenter, now).ok()
+    }
+
+    /// Returns a signed ticket for the web console.
+    pub fn mint_console_ticket(&self, claims: &ConsoleClaims) -> Bytes {
+        self.keys().1.mint_console_ticket(claims)
+    }
+
+    /// Returns the claims of such a ticket if it is authentic and unexpired.
+    pub fn console_ticket(&self, ticket: &[u8], now: Timestamp) -> Option<ConsoleClaims> {
+        self.keys().0.verify_console_ticket(ticket, now).ok()
     }
 
     /// Returns the claims of a ticket if it is authentic, issued to this presenter and unexpired.

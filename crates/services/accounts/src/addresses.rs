@@ -264,11 +264,7 @@ impl AccountRouter {
             _ => MemberCheck::Limits,
         };
         let team = first.take_if(|first| matches!(first, AccountCommand::Forwarding(_)));
-        let member = Member {
-            account,
-            storage_bytes: limits.storage_bytes,
-            is_team: team.is_some(),
-        };
+        let member = Member::new(account, &address, limits.storage_bytes, team.is_some());
         let admitted = self.admit(&address, member, check).await;
         if let (Err(StoreError::Rejected(_)), AccountCreation::New(_)) = (&admitted, &prepare_creation) {
             self.release_address(&address, account).await?;

@@ -10,6 +10,7 @@ use futures::future::{self, join_all};
 use futures::stream::try_unfold;
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt, stream};
 use mailstore::account::{Account, QuotaLimits};
+use mailstore::account_lists::{SMALL_DOMAIN_ACCOUNTS_MAX, Surveyor};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::{Domain, DomainCommand, DomainName, DomainPolicy, Member, MemberChange, MemberCheck};
@@ -72,15 +73,17 @@ impl AccountRouter {
     }
 
     /// Changes the index of a domain, unless the cluster has no indexes yet.
-    async fn change_members(&self, change: MemberChange) -> Result<(), StoreError> {
+    async fn change_members(&self, mut change: MemberChange) -> Result<(), StoreError> {
         let name = change.name.clone();
-        match self.look_up_domain(&name).await?.is_supported {
-            true => {
-                self.propose_domain(&name, DomainCommand::ChangeMembers(change))
-                    .await
-            }
-            false => Ok(()),
+        let found = self.look_up_domain(&name).await?;
+        if !found.is_supported {
+            return Ok(());
         }
+        if !found.has_lists {
+            change.admitted.iter_mut().for_each(|member| member.name = None);
+        }
+        self.propose_domain(&name, DomainCommand::ChangeMembers(change))
+            .await
     }
 
     /// Adds an account to the domain of an address, or updates it there.
@@ -321,7 +324,7 @@ impl AccountRouter {
         scan.finish()
     }
 
-    /// Checks every entry of a domain's index against its account, with one call each, and corrects both.
+    /// Checks every entry of a domain's index against its account, with one call each, and corrects both. It also renews the survey.
     ///
     /// # Errors
     /// The first error, after all accounts have been checked whose groups are available.
@@ -347,34 +350,63 @@ impl AccountRouter {
         scan.finish()
     }
 
+    /// Also surveys a large domain, provided that every account could be read.
     async fn scan_entries(&self, domain: &Domain, scan: &mut Scan) -> Result<(), StoreError> {
-        let mut pages = self.member_pages(&domain.name, None);
+        let name = &domain.name;
+        let has_lists = self.look_up_domain(name).await?.has_lists;
+        let mut surveyor = Surveyor::new(self.now());
+        let mut is_whole = true;
+        let mut pages = self.member_pages(name, None);
         while let Some(page) = pages.try_next().await? {
-            let check = |listed: Member| {
-                (
-                    self.group_at(listed.account),
-                    self.reconcile_entry(domain, listed).boxed(),
-                )
-            };
-            scan.run(page.into_iter().map(check).collect()).await;
+            let mut change = admission(name.clone(), Vec::new(), self.unless_in_progress());
+            let mut found = vec![None; page.len()];
+            let checks = page.iter().zip(&mut found).map(|(listed, found)| {
+                let check = async move {
+                    *found = Some(self.checked_account(domain, listed.account).await?);
+                    Ok(())
+                };
+                (self.group_at(listed.account), check.boxed())
+            });
+            scan.run(checks.collect()).await;
+            for (listed, found) in page.into_iter().zip(found) {
+                match found {
+                    None => is_whole = false,
+                    Some(None) => change.released.push(listed.account),
+                    Some(Some((info, mut actual))) => {
+                        if !actual.is_team {
+                            surveyor.add(&info);
+                        }
+                        actual.name.take_if(|_| !has_lists);
+                        change.admitted.extend((actual != listed).then_some(actual));
+                    }
+                }
+            }
+            if !change.admitted.is_empty() || !change.released.is_empty() {
+                tracing::debug!(domain = %name, updated = change.admitted.len(), dropped = change.released.len(), "correcting a domain's index");
+                self.change_members(change).await?;
+            }
+        }
+        if has_lists && is_whole && domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX {
+            let record = DomainCommand::RecordSurvey(Box::new(surveyor.finish()));
+            self.propose_domain(name, record).await?;
         }
         Ok(())
     }
 
-    async fn reconcile_entry(&self, domain: &Domain, listed: Member) -> Result<(), StoreError> {
-        let name = domain.name.clone();
-        let check = self.unless_in_progress();
-        let Some((info, actual)) = self.account_in(&name, listed.account).await? else {
-            return self.change_members(release(name, listed.account, check)).await;
-        };
-        if actual != listed {
-            self.change_members(admission(name, vec![actual], check)).await?;
-        }
-        if !domain.policy().has_same_effect(info.domain_policy) {
-            self.adopt_policy(&info.account.address, listed.account, info.domain_policy)
+    /// Like [`account_in`](Self::account_in), and gives the account its domain's policy if it lacks that.
+    async fn checked_account(
+        &self,
+        domain: &Domain,
+        account: AccountId,
+    ) -> Result<Option<(AccountInfo, Member)>, StoreError> {
+        let found = self.account_in(&domain.name, account).await?;
+        if let Some((info, _)) = &found
+            && !domain.policy().has_same_effect(info.domain_policy)
+        {
+            self.adopt_policy(&info.account.address, account, info.domain_policy)
                 .await?;
         }
-        Ok(())
+        Ok(found)
     }
 
     /// Returns an account and the entry that it should have, if it belongs to this domain.

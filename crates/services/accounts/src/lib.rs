@@ -6,6 +6,7 @@
 //!
 //! Not here: finding leaders and retrying, what one entry does, and who may make a call. Start reading in `addresses.rs`.
 
+mod account_lists;
 mod account_router;
 mod addresses;
 mod administration;

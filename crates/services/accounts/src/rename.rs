@@ -45,7 +45,7 @@ impl AccountRouter {
         for former in former.filter(|former| **former != address) {
             Box::pin(self.settle(account, former)).await?;
         }
-        // It was admitted with the quota that it had before.
+        // It was admitted with the quota that it had before, or is still listed under its old address.
         Box::pin(self.settle_member(account, &address)).await
     }
 
@@ -84,7 +84,8 @@ impl AccountRouter {
         let moves = DomainName::of(&before.account.address) != DomainName::of(to)
             && !matches!(before.account.state, AccountState::Removed { .. });
         if moves {
-            let member = Member::with_limits(&before.account, before.account.limits);
+            let quota = Member::with_limits(&before.account, before.account.limits).storage_bytes;
+            let member = Member::new(account, to, quota, before.account.is_team());
             self.admit(to, member, MemberCheck::Limits).await?;
         } else if matches!(before.account.state, AccountState::Removed { .. }) {
             self.link(to, Link::Removed(account)).await?;

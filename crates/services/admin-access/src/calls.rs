@@ -103,6 +103,13 @@ mailstore::tenant_calls!(guarded {
     acl_set(account, change) = logged(Site, Account(account)).with(describe_grant(&change));
 });
 
+mailstore::account_list_calls!(guarded {
+    by lists;
+
+    account_page(name, query) = quiet(View, Target::Domain(name));
+    domain_summary(name) = quiet(View, Target::Domain(name));
+});
+
 mailstore::forwarding_calls!(guarded {
     by administration;
 
@@ -122,7 +129,7 @@ mailstore::support_calls!(guarded {
     by administration;
 
     account_inventory(account) = logged(Support, Account(account)).or_owner();
-    account_secure(account, secret) = logged(Support, Account(account)), then log_disabled;
+    account_secure(account, secret) = logged(Support, Account(account)).or_owner(), then log_disabled;
     account_set_sending_limit(account, limit) = logged(Site, Account(account)).with_any(limit);
     account_history(account, query) = logged(if query.sender.is_some() { Site } else { Support }, Account(account)).or_owner();
     mail_remove(scope, removal) = removing(scope, &removal), then follow;
@@ -139,6 +146,16 @@ impl Guard {
             .admit("mailbox_sizes", logged(Support, Account(account)).or_owner())
             .await?;
         permit.finish(self.administration.mailbox_list(account).await)
+    }
+
+    /// Admits a look at the state of the cluster, which only the site's own staff get. Returns whether they may also see the causes of
+    /// its problems, which can name accounts and other servers.
+    ///
+    /// # Errors
+    /// [`StoreError::Unauthorized`] for anybody else.
+    pub async fn site_overview(&self) -> Result<bool, StoreError> {
+        let permit = self.admit("site_overview", quiet(View, Target::Site)).await?;
+        permit.finish(Ok(self.is_site_admin()))
     }
 }
 

@@ -12,7 +12,9 @@ use mailstore::border::Agent;
 use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
-use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
+use mailstore::ports::{
+    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic,
+};
 use mailstore::support::{self, Attribution, Inventory, Party, clipped};
 use mailstore::undelete::DeletedMail;
 
@@ -27,6 +29,7 @@ pub struct Ports {
     pub(crate) administration: Box<dyn Fn(Agent, Attribution) -> Arc<dyn Administration> + Send + Sync>,
     import: Arc<dyn Import>,
     export: Arc<dyn Export>,
+    lists: Arc<dyn AccountLists>,
     backups: Arc<dyn Backups>,
     pub(crate) policy: Policy,
 }
@@ -34,7 +37,7 @@ pub struct Ports {
 impl Ports {
     /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
     /// others, such as master users.
-    pub fn new<S: Administration + Import + Export + 'static>(
+    pub fn new<S: Administration + AccountLists + Import + Export + 'static>(
         store: impl Fn(Agent, Attribution) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
         privileged: BTreeSet<Address>,
@@ -47,6 +50,7 @@ impl Ports {
             },
             administration: Box::new(move |agent, by| Arc::new(store(agent, by))),
             import: Arc::clone(&site) as _,
+            lists: Arc::clone(&site) as _,
             export: site,
             backups,
         }
@@ -95,6 +99,7 @@ impl Ports {
             administration: (self.administration)(authority.agent(), by),
             import: Arc::clone(&self.import),
             export: Arc::clone(&self.export),
+            lists: Arc::clone(&self.lists),
             backups: Arc::clone(&self.backups),
             actor,
             authority,
@@ -110,12 +115,17 @@ pub struct Guard {
     pub(crate) administration: Arc<dyn Administration>,
     pub(crate) import: Arc<dyn Import>,
     pub(crate) export: Arc<dyn Export>,
+    pub(crate) lists: Arc<dyn AccountLists>,
     pub(crate) backups: Arc<dyn Backups>,
     actor: Actor,
     authority: Authority,
 }
 
 impl Guard {
+    pub(crate) fn is_site_admin(&self) -> bool {
+        self.authority == Authority::SITE_ADMIN
+    }
+
     pub(crate) async fn admit(&self, action: &'static str, call: Call<'_>) -> Result<Permit<'_>, StoreError> {
         let decision = self.ports.policy.check(&self.authority, &call).await;
         let is_denied = decision == Err(StoreError::Unauthorized);

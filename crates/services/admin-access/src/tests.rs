@@ -37,7 +37,7 @@ const STAFF: &str = "staff.example";
 
 /// The calls of each role, in addition to those of the role before it.
 const READ_ONLY: &str = "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts \
-    domain_removed_accounts domain_aliases domain_teams address_show";
+    domain_removed_accounts domain_aliases domain_teams address_show account_page domain_summary";
 const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set \
     account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
@@ -77,6 +77,7 @@ async fn call_each(guard: &Guard, domain: &str) -> Outcomes {
     [
         CallEach::<dyn Administration>::call_each(guard, domain).await,
         CallEach::<dyn TenantAdministration>::call_each(guard, domain).await,
+        CallEach::<dyn mailstore::ports::AccountLists>::call_each(guard, domain).await,
         CallEach::<dyn ScriptAdministration>::call_each(guard, domain).await,
         CallEach::<dyn ForwardingAdministration>::call_each(guard, domain).await,
         CallEach::<dyn SupportAdministration>::call_each(guard, domain).await,
@@ -201,7 +202,7 @@ async fn owner_manages_only_own_credentials_and_forwarding() {
     let owner = guard(Authority::Owner(own));
     assert_eq!(allowed(&owner, OWN).await, names(&[]));
     let expected = names(&[
-        "account_show account_set_secret app_password_add app_password_remove",
+        "account_show account_set_secret account_secure app_password_add app_password_remove",
         "forward_set forward_change vacation_set account_inventory account_history deleted_list deleted_restore",
     ]);
     assert_eq!(allowed(&owner, &own.to_string()).await, expected);

@@ -16,4 +16,5 @@ mod sessions;
 mod shared_addresses;
 
 pub use authenticator::{Authenticator, LoginOptions};
+pub use login::count_failed_login;
 pub use provisioning::Provisioner;

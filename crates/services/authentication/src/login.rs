@@ -23,6 +23,7 @@ use crate::authenticator::Authenticator;
 use crate::guard::Claimant;
 use admission::{HandedOffLogin, counted_as};
 use attempt::Attempt;
+pub use attempt::count_failed_login;
 use exchange::{LoginExchange, Refused};
 
 impl Authenticator {
@@ -34,9 +35,9 @@ impl Authenticator {
     ) -> BoxFuture<'_, Result<Box<dyn SaslExchange>, StoreError>> {
         Box::pin(async move {
             let attempt = Attempt::new(account, &request);
-            let (store, exchange) = (self.store.clone(), self.new_exchange(account, request).await?);
+            let exchange = self.new_exchange(account, request, &attempt).await?;
             Ok(Box::new(last_login::Recorded {
-                store,
+                store: self.store.clone(),
                 exchange,
                 attempt,
             }) as _)
@@ -66,6 +67,7 @@ impl Authenticator {
         self: &Arc<Self>,
         account: Option<AccountId>,
         request: LoginRequest,
+        attempt: &Attempt,
     ) -> Result<Box<dyn SaslExchange>, StoreError> {
         if let Some(account) = account {
             self.store
@@ -111,7 +113,7 @@ impl Authenticator {
             limits: self.options.exchange,
             names: self.options.names.clone(),
         });
-        let exchange = LoginExchange::new(self, (account, request), (claimant, delay), exchange);
+        let exchange = LoginExchange::new(self, account, request, claimant, delay, exchange, attempt);
         Ok(Box::new(exchange))
     }
 }

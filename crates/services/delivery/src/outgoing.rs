@@ -220,7 +220,8 @@ impl Outbox {
     }
 
     /// Returns the number of queued messages and the age of the oldest in a queue with mail for the smarthost. A full mailbox is no outage.
-    fn outgoing_waiting(&self) -> (u64, Duration) {
+    #[must_use]
+    pub fn outgoing_waiting(&self) -> (u64, Duration) {
         let leads = |group| self.store.replication().leads(group);
         let (waiting, oldest) = self.schedule.waiting(leads);
         let waiting = waiting + self.local_schedule.waiting_outside(&self.schedule, leads);

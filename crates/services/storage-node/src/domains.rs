@@ -5,6 +5,7 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
+use mailstore::account_lists::{AddressPage, NamedAccount, SMALL_DOMAIN_ACCOUNTS_MAX, Survey};
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
@@ -20,6 +21,9 @@ use crate::node::Node;
 const MEMBERS_MAX: u32 = 4_096;
 /// Pause between the searches for domains whose change of policy was interrupted.
 const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
+/// Pause between the searches for domains that lack their lists of accounts, and between the checks of the feature level before that.
+const MISSING_LISTS_PAUSE: Duration = Duration::from_mins(10);
+const FEATURE_LEVEL_PAUSE: Duration = Duration::from_secs(5);
 
 #[async_trait]
 impl NodeTenants for Node {
@@ -35,6 +39,7 @@ impl NodeTenants for Node {
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
             is_complete,
             has_links,
+            has_lists: self.store.feature_level() >= FeatureLevel::CONSOLE,
             has_identities: self.store.feature_level() >= FeatureLevel::IDENTITIES,
             keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,
         })
@@ -72,6 +77,27 @@ impl NodeTenants for Node {
             .read_subject(subject, move |rows| {
                 Ok(read::domain_links(rows, kind, after, limit)?)
             })
+            .await
+    }
+
+    async fn domain_addresses(
+        &self,
+        name: &DomainName,
+        after: &NamedAccount,
+        limit: u32,
+    ) -> Result<AddressPage, StoreError> {
+        let after = after.clone();
+        let limit = limit.min(MEMBERS_MAX) as usize;
+        self.store
+            .read_subject(Subject::Domain(name.id()), move |rows| {
+                Ok(read::domain_addresses(rows, &after, limit)?)
+            })
+            .await
+    }
+
+    async fn domain_survey(&self, name: &DomainName) -> Result<Option<Survey>, StoreError> {
+        self.store
+            .read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain_survey(rows)?))
             .await
     }
 
@@ -131,6 +157,41 @@ impl Node {
             outcome = outcome.and(members.await).and(domains.await);
         }
         outcome
+    }
+
+    /// Scans the domains that lack their lists of accounts, without waiting for the daily scan: after an upgrade, or when one has grown
+    /// large. Never returns.
+    pub(crate) async fn complete_lists(&self, router: &AccountRouter) {
+        while self.store.feature_level() < FeatureLevel::CONSOLE || !self.has_domain_index() {
+            tokio::time::sleep(FEATURE_LEVEL_PAUSE).await;
+        }
+        loop {
+            for group in self.store.replication().groups() {
+                if !self.store.replication().leads(group) {
+                    continue;
+                }
+                for domain in self.store.local_domains(group).await.unwrap_or_default() {
+                    if let Err(error) = self.complete_lists_of(router, &domain).await {
+                        tracing::warn!(domain = %domain.name, %error, "failed to list a domain's accounts in order; will retry");
+                    }
+                }
+            }
+            tokio::time::sleep(MISSING_LISTS_PAUSE).await;
+        }
+    }
+
+    async fn complete_lists_of(&self, router: &AccountRouter, domain: &Domain) -> Result<(), StoreError> {
+        let needs_survey = domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX;
+        let has_lists = self
+            .store
+            .read_subject(Subject::Domain(domain.name.id()), move |rows| {
+                Ok(read::has_address_index(rows)? && (!needs_survey || read::domain_survey(rows)?.is_some()))
+            });
+        if !has_lists.await? {
+            router.reconcile_domain(domain).await?;
+            tracing::info!(domain = %domain.name, accounts = domain.accounts, "listed a domain's accounts in order");
+        }
+        Ok(())
     }
 
     /// Completes the changes of policy that were interrupted. Never returns.

@@ -159,6 +159,7 @@ impl Node {
             stop.run_until_cancelled(Box::pin(self.scan_accounts_in_turns(&router))),
             stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
             stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),
+            stop.run_until_cancelled(Box::pin(self.complete_lists(&router))),
             stop.run_until_cancelled(Box::pin(self.report_leftovers(&router))),
             stop.run_until_cancelled(Box::pin(self.bind_targets(&router))),
             stop.run_until_cancelled(Box::pin(OptionFuture::from(

@@ -213,6 +213,18 @@ impl Node {
         self.delivery.outbox.measure(meter);
     }
 
+    /// Returns the number of outgoing messages that wait in the groups that this node leads.
+    #[must_use]
+    pub fn queued_mail(&self) -> u64 {
+        self.delivery.outbox.outgoing_waiting().0
+    }
+
+    /// Returns the keys with which the cluster signs tokens and tickets.
+    #[must_use]
+    pub fn tokens(&self) -> &account_store::Tokens {
+        self.store.tokens()
+    }
+
     /// Returns the sender of webhook events. Enable it before maintenance starts.
     #[must_use]
     pub fn webhooks(&self) -> &Arc<Webhooks> {

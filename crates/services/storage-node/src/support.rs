@@ -11,7 +11,7 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
 use mailstore::support::{
-    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+    Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
     SupportCommand,
 };
 use mailstore::undelete::{DeletedQuery, UndeleteCommand};
@@ -107,6 +107,10 @@ impl NodeSupport for Node {
                     .await?
                     .messages;
                 step.gone = stored().await?.map_or(0, |left| left.uids.len());
+                // A duplicate that is gone has left the only record of its flags.
+                if step.gone == 0 {
+                    removal::return_flags(self, account, known.inherited, by).await?;
+                }
             }
             None => {}
         }
@@ -134,6 +138,10 @@ impl NodeSupport for Node {
         self.store.read_account(account, tables::account).await?;
         self.store.tally_refusal(account, &sender, &reason);
         Ok(())
+    }
+
+    async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError> {
+        authentication::count_failed_login(&self.store, account, item).await
     }
 }
 

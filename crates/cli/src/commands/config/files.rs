@@ -25,8 +25,9 @@ const SERVICE_DIRECTORIES: [&str; 4] = [
 ];
 
 /// The settings whose files must hold a secret. A database or rspamd may need no password.
-const REQUIRED_SECRETS: [&str; 8] = [
+const REQUIRED_SECRETS: [&str; 9] = [
     "backup.s3_secret_file",
+    "console.client_secret_file",
     "offload.s3_secret_file",
     "ldap.password_file",
     "oauth.client_secret_file",
@@ -156,6 +157,8 @@ impl FileCheck<'_> {
             ..
         } = self.settings;
         let stores = self.has_any_role(&[Role::Storage]);
+        let console = &self.settings.console;
+        let has_console = stores && console.enabled;
         let uses_oauth = stores && oauth.issuer.is_some();
         let sends = stores && submission.smarthost.is_some();
         let uses_rspamd = stores && rspamd.url.is_some();
@@ -167,6 +170,14 @@ impl FileCheck<'_> {
             (
                 "oauth.client_secret_file",
                 oauth.client_secret_file.as_ref().filter(|_| uses_oauth),
+            ),
+            (
+                "console.client_secret_file",
+                console.client_secret_file.as_ref().filter(|_| has_console),
+            ),
+            (
+                "console.logo_file",
+                console.logo_file.as_ref().filter(|_| has_console),
             ),
             ("oauth.ca_file", Some(&oauth.ca_file).filter(|_| uses_oauth)),
             (

@@ -9,6 +9,7 @@ use server::compose::addresses::Addresses;
 use settings::Settings;
 
 use super::super::banner::{self, Pages};
+use super::super::staff_token;
 use super::layout::DemoLayout;
 use super::member::{Member, SECOND_SITE};
 use super::processes::{ExitedProcess, Started};
@@ -69,19 +70,24 @@ impl ClusterBanner {
     }
 
     /// Returns the demo banner, followed by one line per process.
-    pub fn banner(&self, password: &str, started: &[Started], warning: Option<&str>) -> String {
+    pub async fn banner(&self, password: &str, started: &[Started], warning: Option<&str>) -> String {
         let first = self.proxies.first().map(|(_, addresses)| addresses.clone());
         let addresses = Addresses {
             admin_socket: self.admin_socket.clone(),
             ..first.unwrap_or_default()
         };
-        let mut text = banner::banner(
-            (&addresses, self.pages),
+        let token = staff_token::replace(self.admin_socket.as_deref(), self.pages).await;
+        let banner = banner::Banner {
+            addresses: &addresses,
+            pages: self.pages,
             password,
-            Some(&self.authority),
-            &self.directory,
+            token: token.as_deref(),
+            authority: Some(&self.authority),
+            data: &self.directory,
+            sink: None,
             warning,
-        );
+        };
+        let mut text = banner.text();
         for process in started {
             // Writing to a string cannot fail.
             let _ = write!(text, "{} pid: {}", process.member.name(), process.pid);

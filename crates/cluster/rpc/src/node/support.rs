@@ -6,7 +6,7 @@ use mailstore::command::Command;
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
 use mailstore::support::{
-    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+    Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
 };
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, Reply, RequestId};
@@ -38,6 +38,8 @@ calls! {
         = support::ADMIT_SENDING(AdmitSendingRequest { account, client, recipients, is_dry_run }) for Delivery via requests;
     fn record_refusal(account: AccountId, sender: String, reason: String) -> ()
         = support::RECORD_REFUSAL(RecordRefusalRequest { account, sender, reason }) for Delivery via requests;
+    fn record_failed_login(account: AccountId, item: HistoryItem) -> ()
+        = support::RECORD_FAILED_LOGIN(RecordFailedLoginRequest { account, item as Required }) for AuditedAdmin via requests;
 }
 
 messages! {

@@ -1,5 +1,6 @@
 //! A node's port for domains and mailbox rights.
 
+use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::border::SourceValues;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::links::{Link, LinkKey, LinkKind};
@@ -22,6 +23,10 @@ calls! {
         = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for AuditedAdmin via requests;
     fn domain_links(name: &DomainName, kind: LinkKind, after: Option<LinkKey>, limit: u32) -> Vec<Link>
         = node_admin::DOMAIN_LINKS(DomainLinksRequest { name, kind => aliases, after, limit }) for AuditedAdmin via requests;
+    fn domain_addresses(name: &DomainName, after: &NamedAccount, limit: u32) -> AddressPage
+        = node_admin::DOMAIN_ADDRESSES(DomainAddressesRequest { name, after => encoded_after, limit }) for AuditedAdmin via requests;
+    fn domain_survey(name: &DomainName) -> Option<Survey>
+        = node_admin::DOMAIN_SURVEY(DomainRequest { name }) for AuditedAdmin via requests;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> as Collected
         = node_admin::ACL_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
     fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId>
@@ -32,14 +37,17 @@ calls! {
 
 messages! {
     DomainLookup => DomainResponse {
-        is_supported => supported, is_complete => complete, keeps_borders, has_identities, has_links => links_complete, domain => encoded_domain,
+        is_supported => supported, is_complete => complete, keeps_borders, has_identities, has_links => links_complete, has_lists,
+        domain => encoded_domain,
     };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes };
-    Member => DomainMember { account, storage_bytes, is_team => team };
+    Member => DomainMember { account, storage_bytes, is_team => team, name };
 }
 
 wrappers! {
     AccountsNamingResponse { accounts: Vec<bytes::Bytes> };
+    DomainAddressesResponse { encoded_page: bytes::Bytes };
+    DomainSurveyResponse { encoded_survey: Option<bytes::Bytes> };
     DomainLinksResponse { encoded_links: Vec<bytes::Bytes> };
     DomainMembersResponse { members: Vec<proto::DomainMember> };
 }

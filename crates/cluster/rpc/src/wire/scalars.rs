@@ -23,7 +23,7 @@ use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram
 use mailstore::sharing::SharingPolicy;
 use mailstore::slots::{MoveId, SlotCommand, SlotSet};
 use mailstore::support::{
-    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+    Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
     SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
 };
 use mailstore::time::Timestamp;
@@ -62,6 +62,7 @@ unchanged!(bool, u32, u64, i64, String, Bytes);
 unchanged!(
     Attribution,
     History,
+    HistoryItem,
     HistoryQuery,
     Inventory,
     RemovalRequest,
@@ -167,6 +168,9 @@ encoded! {
     FilterProgram: encode_filter_program, decode_filter_program;
     FilterResult: encode_filter_result, decode_filter_result;
     Link: encode_link, decode_link;
+    mailstore::account_lists::AddressPage: encode_address_page, decode_address_page;
+    mailstore::account_lists::NamedAccount: encode_named_account, decode_named_account;
+    mailstore::account_lists::Survey: encode_survey, decode_survey;
     QueuedMail: encode_queued_mail, decode_queued_mail;
     Reply: encode_reply, decode_reply;
     RequestId: encode_request_id, decode_request_id;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{Abort, Applied, ApplyError, links};
-use crate::layout::domain::{DomainRow, MemberRow};
+use crate::layout::address_index::AddressIndex;
+use crate::layout::domain::{DomainRow, MemberRow, encode_survey};
 use crate::layout::key;
 use crate::rows::Rows;
+use mailstore::account_lists::NamedAccount;
 use mailstore::domain::{Domain, DomainChange, DomainCommand, DomainError, MemberChange, MemberCheck};
 use mailstore::error::Rejection;
 use mailstore::ids::AccountId;
@@ -67,8 +69,15 @@ fn changed(
         (DomainCommand::Remove, Some(domain)) if domain.has_members() => {
             Err(Rejection::from(DomainError::InUse).into())
         }
-        (DomainCommand::Remove, _) => links::clear(rows).map(|()| None),
-        (DomainCommand::ChangeLinks(_), None) => Ok(None),
+        (DomainCommand::Remove, _) => {
+            rows.delete(key::SURVEY.to_vec());
+            links::clear(rows).map(|()| None)
+        }
+        (DomainCommand::ChangeLinks(_) | DomainCommand::RecordSurvey(_), None) => Ok(None),
+        (DomainCommand::RecordSurvey(survey), known) => {
+            rows.put(key::SURVEY.to_vec(), encode_survey(survey));
+            Ok(known)
+        }
         (DomainCommand::ChangeLinks(change), known) => links::change(rows, change, time).map(|()| known),
         (DomainCommand::ChangeMembers(change), None) if change.admitted.is_empty() => Ok(None),
         (DomainCommand::ChangeMembers(change), known) => {
@@ -108,6 +117,7 @@ fn change_members(
         let row = MemberRow {
             storage_bytes: member.storage_bytes,
             is_team: member.is_team,
+            name: member.name.clone(),
             changed: time,
         };
         (member.account, Some(row))
@@ -115,33 +125,63 @@ fn change_members(
     let released = change.released.iter().map(|account| (*account, None));
     let wanted: BTreeMap<AccountId, Option<MemberRow>> = admitted.chain(released).collect();
     let mut writes = Vec::new();
-    for (account, new) in wanted {
-        let key = key::member(account);
+    for (account, mut new) in wanted {
         let old = rows
-            .get(&key)?
+            .get(&key::member(account))?
             .map(|bytes| MemberRow::decode(&bytes))
             .transpose()?;
-        if matches!((change.check, old), (MemberCheck::UnchangedSince(since), Some(old)) if old.changed > since)
+        if let (MemberCheck::UnchangedSince(since), Some(old)) = (change.check, &old)
+            && old.changed > since
         {
-            continue;
+            // An operation may be in progress, so the entry stays. If it is from before the index of addresses, it only gets its name.
+            let Some(name) = new
+                .and_then(|new| new.name)
+                .filter(|_| old.name.is_none() && !old.is_team)
+            else {
+                continue;
+            };
+            new = Some(MemberRow {
+                name: Some(name),
+                ..old.clone()
+            });
         }
-        count(domain, old, new);
-        if let (MemberCheck::Limits, Some(new)) = (change.check, new) {
-            check_limits(domain, old, new).map_err(Rejection::from)?;
+        count(domain, old.as_ref(), new.as_ref());
+        if let (MemberCheck::Limits, Some(new)) = (change.check, &new) {
+            check_limits(domain, old.as_ref(), new).map_err(Rejection::from)?;
         }
-        writes.push((key, new));
+        writes.push((account, old.and_then(|old| old.name), new));
     }
-    for (key, row) in writes {
-        match row {
-            Some(row) => rows.put(key, row.encode()),
-            None => rows.delete(key),
-        }
+    for (account, old_name, row) in writes {
+        write_member(rows, account, old_name, row)?;
     }
     Ok(())
 }
 
-fn count(domain: &mut Domain, old: Option<MemberRow>, new: Option<MemberRow>) {
-    let amounts = |row: Option<MemberRow>| {
+fn write_member(
+    rows: &mut dyn Rows,
+    account: AccountId,
+    old_name: Option<String>,
+    row: Option<MemberRow>,
+) -> Result<(), Abort> {
+    match &row {
+        Some(row) => rows.put(key::member(account), row.encode()),
+        None => rows.delete(key::member(account)),
+    }
+    let new_name = row.and_then(|row| row.name);
+    if old_name == new_name {
+        return Ok(());
+    }
+    if let Some(name) = old_name {
+        AddressIndex::remove(rows, &NamedAccount { name, account })?;
+    }
+    if let Some(name) = new_name {
+        AddressIndex::insert(rows, NamedAccount { name, account })?;
+    }
+    Ok(())
+}
+
+fn count(domain: &mut Domain, old: Option<&MemberRow>, new: Option<&MemberRow>) {
+    let amounts = |row: Option<&MemberRow>| {
         let bytes = row.filter(|row| !row.is_team).map(|row| row.storage_bytes);
         (
             u64::from(bytes.is_some()),
@@ -149,7 +189,7 @@ fn count(domain: &mut Domain, old: Option<MemberRow>, new: Option<MemberRow>) {
             u128::from(bytes.flatten().unwrap_or(0)),
         )
     };
-    let teams = |row: Option<MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
+    let teams = |row: Option<&MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
     domain.teams = domain.teams.saturating_sub(teams(old)).saturating_add(teams(new));
     let (old, new) = (amounts(old), amounts(new));
     domain.accounts = domain.accounts.saturating_sub(old.0).saturating_add(new.0);
@@ -161,9 +201,9 @@ fn count(domain: &mut Domain, old: Option<MemberRow>, new: Option<MemberRow>) {
 }
 
 /// Checks a domain that already counts the change. A reduction is never rejected.
-fn check_limits(domain: &Domain, old: Option<MemberRow>, new: MemberRow) -> Result<(), DomainError> {
+fn check_limits(domain: &Domain, old: Option<&MemberRow>, new: &MemberRow) -> Result<(), DomainError> {
     let settings = &domain.settings;
-    let size = |row: MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
+    let size = |row: &MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
     let is_too_much = |max| new.storage_bytes.is_none() || domain.assigned_bytes > u128::from(max);
     let of_its_kind = if new.is_team {
         domain.teams

@@ -51,6 +51,7 @@ pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<R
             removal.marked.insert(uid);
         }
     }
+    removal.inherited.extend_from_slice(&command.inherited);
     if !states.is_empty() {
         work.put(key::removal(&command.id), removal.encode());
     }
@@ -83,6 +84,7 @@ pub(super) fn undo(work: &mut Workspace<'_>, id: &str) -> Result<Reply, Abort> {
     let retained = retained(work, &removal.uids)?;
     removal.uids = removal.uids.difference(&retained);
     removal.withheld = UidSet::new();
+    removal.inherited.clear();
     let marked = std::mem::take(&mut removal.marked);
     work.put(key::removal(id), removal.encode());
     work.entry_limits = Some(QuotaLimits::default());

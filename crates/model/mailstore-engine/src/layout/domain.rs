@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::row::{read, write};
+use mailstore::account_lists::Survey;
 use mailstore::codec::{proto, required};
 use mailstore::domain::Domain;
 use mailstore::error::DecodeError;
@@ -37,18 +38,21 @@ impl DomainRow {
 }
 
 /// An account in the index of its domain.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct MemberRow {
     pub(crate) storage_bytes: Option<u64>,
     pub(crate) is_team: bool,
+    /// Its name in the index of addresses, if it is there.
+    pub(crate) name: Option<String>,
     pub(crate) changed: Timestamp,
 }
 
 impl MemberRow {
-    pub(crate) fn encode(self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         write(&proto::MemberRow {
             storage_bytes: self.storage_bytes,
             team: self.is_team,
+            name: self.name.clone(),
             changed: self.changed.0,
         })
     }
@@ -58,6 +62,7 @@ impl MemberRow {
         Ok(Self {
             storage_bytes: row.storage_bytes,
             is_team: row.team,
+            name: row.name,
             changed: Timestamp(row.changed),
         })
     }
@@ -84,4 +89,12 @@ impl LinkRow {
             changed: Timestamp(row.changed),
         })
     }
+}
+
+pub(crate) fn encode_survey(survey: &Survey) -> Bytes {
+    write(&proto::Survey::from(survey))
+}
+
+pub(crate) fn decode_survey(bytes: &Bytes) -> Result<Survey, DecodeError> {
+    read::<proto::Survey>(bytes)?.try_into()
 }

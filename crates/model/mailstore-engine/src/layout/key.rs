@@ -43,6 +43,8 @@ pub(crate) const COUNTERS: &[u8] = &[kind::COUNTERS];
 pub(crate) const PROFILE: &[u8] = &[kind::PROFILE];
 pub(crate) const ADDRESS: &[u8] = &[kind::ADDRESS];
 pub(crate) const DOMAIN: &[u8] = &[kind::DOMAIN];
+pub(crate) const ADDRESS_INDEX: &[u8] = &[kind::ADDRESS_INDEX];
+pub(crate) const SURVEY: &[u8] = &[kind::SURVEY];
 pub(crate) const ARRIVAL: &[u8] = &[kind::ARRIVAL];
 pub(crate) const HEADER: &[u8] = &[kind::HEADER];
 pub(crate) const SCRIPTS: &[u8] = &[kind::SCRIPTS];
@@ -455,6 +457,11 @@ pub(crate) fn member(account: AccountId) -> Vec<u8> {
 /// The index of a domain, from this account on.
 pub(crate) fn members_from(first: AccountId) -> KeyRange {
     member(first)..of_kind(kind::MEMBER).end
+}
+
+/// A node of a domain's index of addresses.
+pub(crate) fn address_node(number: u64) -> Vec<u8> {
+    numbered(kind::ADDRESS_NODE, number)
 }
 
 /// The row of one slot in the header.

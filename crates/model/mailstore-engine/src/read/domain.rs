@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use super::account::profile_and_counters;
 use super::changes::scan;
 use super::{ReadError, aliases, all_grants};
-use crate::layout::domain::{DomainRow, LinkRow, MemberRow};
+use crate::layout::address_index::AddressIndex;
+use crate::layout::domain::{DomainRow, LinkRow, MemberRow, decode_survey};
 use crate::layout::key;
 use crate::rows::ReadRows;
+use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::border::AccountMarks;
 use mailstore::domain::{Domain, DomainName, Member};
 use mailstore::ids::AccountId;
@@ -38,10 +40,45 @@ pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Re
             account: key::account_in(key)?,
             storage_bytes: row.storage_bytes,
             is_team: row.is_team,
+            name: row.name,
         });
         Ok(members.len() < limit)
     })?;
     Ok(members)
+}
+
+/// Returns up to `limit` entries of the domain's index of addresses that follow `after`.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn domain_addresses(
+    rows: &dyn ReadRows,
+    after: &NamedAccount,
+    limit: usize,
+) -> Result<AddressPage, ReadError> {
+    Ok(AddressPage {
+        entries: AddressIndex::load(rows)?.entries_after(rows, after, limit)?,
+        is_complete: has_address_index(rows)?,
+    })
+}
+
+/// Returns whether that index has all of the domain's accounts.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn has_address_index(rows: &dyn ReadRows) -> Result<bool, ReadError> {
+    Ok(AddressIndex::load(rows)?.entries >= domain(rows)?.map_or(0, |domain| domain.accounts))
+}
+
+/// Returns the domain's last survey.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn domain_survey(rows: &dyn ReadRows) -> Result<Option<Survey>, ReadError> {
+    Ok(rows
+        .get(key::SURVEY)?
+        .map(|row| decode_survey(&row))
+        .transpose()?)
 }
 
 /// Returns up to `limit` of the domain's links of one kind, but at least one if it has any.

@@ -17,7 +17,7 @@ use mailstore::ids::{MailboxId, ModSeq};
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::MessageRecord;
 use mailstore::query::MailboxRef;
-use mailstore::support::MailSelection;
+use mailstore::support::{InheritedFlags, MailSelection};
 use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 use mailstore::undelete::FoundDeleted;
@@ -43,6 +43,8 @@ pub struct Removal {
     pub(crate) marked: UidSet,
     /// The matching messages that were deleted before.
     pub withheld: UidSet,
+    /// What the originals of removed duplicates have gained.
+    pub inherited: Vec<InheritedFlags>,
 }
 
 impl Removal {
@@ -55,6 +57,7 @@ impl Removal {
             uids: Some((&self.uids).into()),
             marked: optional(&self.marked),
             withheld: optional(&self.withheld),
+            inherited: self.inherited.iter().map(Into::into).collect(),
         })
     }
 
@@ -67,6 +70,11 @@ impl Removal {
             uids: required(row.uids, "uids")?,
             marked: row.marked.unwrap_or_default().try_into()?,
             withheld: row.withheld.unwrap_or_default().try_into()?,
+            inherited: row
+                .inherited
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
         })
     }
 }

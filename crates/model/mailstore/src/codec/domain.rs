@@ -3,6 +3,7 @@
 use super::field::{account_id, address, all, bytes_of, each, fixed, required};
 use super::proto;
 use super::table::messages;
+use crate::account_lists::{AddressPage, NamedAccount, RankedAccounts, Survey};
 use crate::command::AccountCommand;
 use crate::domain::{
     Domain, DomainChange, DomainCommand, DomainField, DomainId, DomainName, DomainPolicy, DomainSettings,
@@ -127,7 +128,13 @@ impl TryFrom<proto::SetDomainPolicy> for AccountCommand {
 }
 
 messages! {
-    Member => Member { account, is_team => team, storage_bytes };
+    Member => Member { account, is_team => team, storage_bytes, name };
+    NamedAccount => NamedAccount { name, account };
+    AddressPage => AddressPage { entries as Repeated, is_complete };
+    RankedAccounts => RankedAccounts { count, first };
+    Survey => Survey {
+        time, accounts, storage_bytes, messages, fullest as Required, dormant as Required, suspended as Required,
+    };
 }
 
 impl From<&DomainChange> for proto::DomainChange {
@@ -186,6 +193,7 @@ impl From<&DomainCommand> for proto::DomainCommand {
                 dropped: all(&change.dropped),
                 unchanged_since: change.unchanged_since.0,
             }),
+            DomainCommand::RecordSurvey(survey) => Kind::RecordSurvey((&**survey).into()),
         };
         Self { kind: Some(kind) }
     }
@@ -222,6 +230,7 @@ impl TryFrom<proto::DomainCommand> for DomainCommand {
                     dropped: each(change.dropped)?,
                     unchanged_since: Timestamp(change.unchanged_since),
                 }),
+                Kind::RecordSurvey(survey) => Self::RecordSurvey(Box::new(survey.try_into()?)),
             },
         )
     }

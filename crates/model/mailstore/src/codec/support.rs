@@ -1,14 +1,15 @@
 //! The commands of a help desk.
 
-use super::field::{name, required, uid_validity};
+use super::field::{all, each, name, required, uid_validity};
 use super::login::protocols;
 use super::proto;
 use super::proto::support_command::Kind;
+use super::table::messages;
 use crate::account::Credentials;
 use crate::error::DecodeError;
 use crate::ids::MailboxId;
 use crate::login::ProtocolSwitch;
-use crate::support::{RemoveMail, SupportCommand};
+use crate::support::{InheritedFlags, RemoveMail, SupportCommand};
 use crate::time::Timestamp;
 use crate::undelete::SelfServicePolicy;
 
@@ -69,6 +70,10 @@ impl TryFrom<proto::SupportCommand> for SupportCommand {
     }
 }
 
+messages! {
+    InheritedFlags => InheritedFlags { mailbox, uids as Required, flags as Required };
+}
+
 impl From<&RemoveMail> for proto::RemoveMail {
     fn from(remove: &RemoveMail) -> Self {
         Self {
@@ -82,6 +87,7 @@ impl From<&RemoveMail> for proto::RemoveMail {
             is_marked_deleted: remove.is_marked_deleted,
             may_evict: remove.may_evict,
             remembers_marks: remove.remembers_marks,
+            inherited: all(&remove.inherited),
             shown_in: remove.self_service.mailbox.as_ref().map(ToString::to_string),
             purge: remove.self_service.purge,
         }
@@ -103,6 +109,7 @@ impl TryFrom<proto::RemoveMail> for RemoveMail {
             is_marked_deleted: wire.is_marked_deleted,
             may_evict: wire.may_evict,
             remembers_marks: wire.remembers_marks,
+            inherited: each(wire.inherited)?,
             self_service: SelfServicePolicy {
                 mailbox: wire.shown_in.as_deref().map(name).transpose()?,
                 purge: wire.purge,

@@ -98,6 +98,7 @@ scalars! {
     ModSeq, MoveId, OutgoingNumber, Timestamp, TransferNumber => u64, |number| number.0, |wire| Ok(Self(wire));
     Credentials => Bytes, |credentials| credentials.0.clone(), |wire| Ok(Self(wire));
     AccountId => Bytes, |id| bytes_of(&id.0), |wire| field::account_id(&wire);
+    Vec<AccountId> => Vec<Bytes>, |ids| ids.iter().map(Scalar::encode).collect(), |wire| wire.into_iter().map(Scalar::decode).collect();
     BlobId => Bytes, |id| bytes_of(&id.0), |wire| fixed(&wire, "blob").map(Self);
     EmailId => Bytes, |id| bytes_of(&id.0), |wire| field::email_id(&wire);
     SessionId => Bytes, |id| bytes_of(&id.0), |wire| fixed(&wire, "session").map(Self);

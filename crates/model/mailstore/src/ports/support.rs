@@ -11,7 +11,7 @@ pub use crate::error::StoreError;
 pub use crate::ids::{AccountId, RequestId};
 pub use crate::reply::{Reply, Restored};
 pub use crate::support::{Attribution, SendingVerdict};
-pub use crate::support::{History, HistoryQuery, Inventory, RemovalRequest, RemovalStep};
+pub use crate::support::{History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep};
 pub use crate::undelete::DeletedQuery;
 
 /// The accounts that a call walks.
@@ -152,5 +152,11 @@ port! {
         /// # Errors
         /// If this node does not lead the account.
         async fn record_refusal(&self, account: AccountId, sender: String, reason: String) -> Result<(), StoreError>;
+
+        /// Counts a failed login that another node has decided, because it was made under another name of the account.
+        ///
+        /// # Errors
+        /// If this node does not lead the account.
+        async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError>;
     }
 }

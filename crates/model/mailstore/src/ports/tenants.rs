@@ -2,6 +2,7 @@
 
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
+pub use crate::account_lists::{AccountList, AddressPage, ListQuery, NamedAccount, Survey};
 pub use crate::address::Address;
 pub use crate::border::SourceValues;
 pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
@@ -131,6 +132,26 @@ port! {
 }
 
 port! {
+    pub macro account_list_calls in tenants;
+
+    /// The [ordered lists](crate::account_lists) of a domain's accounts. Only the REST API offers them. The cost of a call does not depend
+    /// on the size of the domain.
+    pub trait AccountLists: Send + Sync {
+        /// Returns one page; `None` until the domain has the index or survey that it needs.
+        ///
+        /// # Errors
+        /// [`Rejection::Domain`](crate::Rejection::Domain), [`StoreError::Limit`] for an invalid cursor, or a storage error.
+        async fn account_page(&self, name: &DomainName, query: &ListQuery) -> Result<Option<AccountList>, StoreError>;
+
+        /// Returns a domain's totals and rankings; `None` until a large domain has been scanned.
+        ///
+        /// # Errors
+        /// [`Rejection::Domain`](crate::Rejection::Domain), or a storage error.
+        async fn domain_summary(&self, name: &DomainName) -> Result<Option<Survey>, StoreError>;
+    }
+}
+
+port! {
     pub macro node_tenant_calls in tenants;
 
     /// Domains and mailbox rights at one node, for the groups that it leads.
@@ -164,6 +185,18 @@ port! {
             after: Option<LinkKey>,
             limit: u32,
         ) -> Result<Vec<Link>, StoreError>;
+
+        /// Returns up to `limit` entries of a domain's index of addresses that follow `after`.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn domain_addresses(&self, name: &DomainName, after: &NamedAccount, limit: u32) -> Result<AddressPage, StoreError>;
+
+        /// Returns a domain's last survey, if it has one.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn domain_survey(&self, name: &DomainName) -> Result<Option<Survey>, StoreError>;
 
         /// Lists the ACL entries of an account's mailboxes.
         ///

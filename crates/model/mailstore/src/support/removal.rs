@@ -1,6 +1,7 @@
 //! The removal of selected mail by an administrator.
 
 use super::{MailSelection, RemovalRequest};
+use crate::flags::NamedFlags;
 use crate::ids::{MailboxId, UidValidity};
 use crate::mailbox::{Mailbox, SpecialUse};
 use crate::name::MailboxName;
@@ -34,8 +35,21 @@ pub struct RemoveMail {
     pub may_evict: bool,
     /// Whether an undo sets `\Deleted` again, as from feature level 14 on.
     pub remembers_marks: bool,
+    /// What earlier entries have added to the `originals`. It is only recorded for an undo, as from feature level 14 on.
+    pub inherited: Vec<InheritedFlags>,
     /// What the owner may do with deleted mail.
     pub self_service: SelfServicePolicy,
+}
+
+/// Flags that messages have taken over from their removed duplicates.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct InheritedFlags {
+    /// The mailbox.
+    pub mailbox: MailboxId,
+    /// The messages that stay.
+    pub uids: UidSet,
+    /// The flags that they lacked.
+    pub flags: NamedFlags,
 }
 
 impl RemoveMail {

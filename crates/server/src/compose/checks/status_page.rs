@@ -1,8 +1,10 @@
-//! Serves the status page of a storage node.
+//! Serves the status page of a storage node, and the same diagnosis to the console's home page.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use admin_http::overview::{ClusterOverview, OverviewSource};
+use async_trait::async_trait;
 use diagnosis::{ClusterState, Diagnosis};
 use observability::Health;
 use replicas::Reporter;
@@ -21,8 +23,14 @@ const PROBE_AGE_MAX: Duration = Duration::from_mins(1);
 #[derive(Clone, Default)]
 pub struct StatusPage {
     sources: Arc<OnceLock<(Arc<Reporter>, Arc<Checks>)>>,
-    /// The last page and its time. The lock is held while a new one is made, so that requests share it.
-    latest: Arc<Mutex<Option<(Instant, String)>>>,
+    /// The lock is held while a new one is made, so that requests share it.
+    latest: Arc<Mutex<Option<Arc<Page>>>>,
+}
+
+struct Page {
+    made: Instant,
+    diagnosis: Diagnosis,
+    html: String,
 }
 
 impl StatusPage {
@@ -38,11 +46,15 @@ impl StatusPage {
     }
 
     async fn html(self) -> Result<String, String> {
+        Ok(self.page().await?.html.clone())
+    }
+
+    async fn page(&self) -> Result<Arc<Page>, String> {
         let starting = || "this node is starting or waiting for its cluster; /readyz says why".to_owned();
         let (reporter, checks) = self.sources.get().ok_or_else(starting)?;
         let mut latest = self.latest.lock().await;
-        if let Some((_, html)) = latest.as_ref().filter(|(at, _)| at.elapsed() < PAGE_AGE_MAX) {
-            return Ok(html.clone());
+        if let Some(page) = latest.as_ref().filter(|page| page.made.elapsed() < PAGE_AGE_MAX) {
+            return Ok(Arc::clone(page));
         }
         let topology = checks.known.get().ok_or_else(starting)?;
         let (nodes, processes) = tokio::join!(reporter.report(), checks.check_all(PROBE_AGE_MAX, false));
@@ -50,7 +62,18 @@ impl StatusPage {
         let diagnosis = Diagnosis::of(state, processes.unwrap_or_default());
         let now = jiff::Timestamp::try_from(host::now()).unwrap_or_default();
         let html = diagnosis::status_page(&diagnosis, checks.own.name(), &format!("{now:.0}"));
-        *latest = Some((Instant::now(), html.clone()));
-        Ok(html)
+        let made = Instant::now();
+        Ok(Arc::clone(latest.insert(Arc::new(Page {
+            made,
+            diagnosis,
+            html,
+        }))))
+    }
+}
+
+#[async_trait]
+impl OverviewSource for StatusPage {
+    async fn overview(&self, shows_causes: bool) -> Result<ClusterOverview, String> {
+        Ok(super::overview::of(&self.page().await?.diagnosis, shows_causes))
     }
 }

@@ -4,17 +4,19 @@ use std::sync::Arc;
 
 use admin_access::TokenStore;
 use admin_access::{Authority, Guard, Ports};
-use admin_http::{ApiParts, SingleSignOn};
+use admin_http::{ApiParts, TicketSigner};
 use async_trait::async_trait;
 use host::exit::Failure;
 use host::tcp_socket::Socket;
 use listener::Security;
 use mailstore::StoreError;
+use mailstore::time::Timestamp;
 use replicas::Reporter;
 use router::Router;
 use router::TopologyAccess;
 use rpc::{PerActor, ReplaceableServices, Services};
-use storage_node::BackupService;
+use sasl::ConsoleClaims;
+use storage_node::{BackupService, Node};
 use topology::Command;
 
 use super::Server;
@@ -43,7 +45,7 @@ impl Server {
         let acting = router
             .clone()
             .map_router(|router| router.with_topology(self.access.clone()));
-        let backups = BackupService::new(node, acting.clone());
+        let backups = BackupService::new(node.clone(), acting.clone());
         let router = Arc::new(Router::clone(&router));
         let privileged = options::admin::privileged_accounts(&self.context.settings);
         let ports = Arc::new(Ports::new(
@@ -55,7 +57,7 @@ impl Server {
         rpc::serve_admin(&mut services, for_site_admins(&ports, |guard| guard as _));
         rpc::serve_imports(&mut services, for_site_admins(&ports, |guard| guard as _));
         rpc::serve_exports(&mut services, for_site_admins(&ports, |guard| guard as _));
-        self.serve_rest_api(api, ports, router);
+        self.serve_rest_api(api, ports, router, node, page)?;
         let reporter = Arc::new(Reporter::new(replicas.clone()));
         if let Some(metrics) = &self.metrics {
             gauges::observe_silence(metrics, Arc::clone(&reporter));
@@ -71,32 +73,40 @@ impl Server {
         Ok(())
     }
 
-    fn serve_rest_api(&mut self, sockets: Vec<Socket>, ports: Arc<Ports>, router: Arc<Router>) {
+    fn serve_rest_api(
+        &mut self,
+        sockets: Vec<Socket>,
+        ports: Arc<Ports>,
+        router: Arc<Router>,
+        node: Node,
+        page: &StatusPage,
+    ) -> Result<(), Failure> {
         let Some(certificates) = self
             .frontends
             .certificates
             .as_ref()
             .filter(|_| !sockets.is_empty())
         else {
-            return;
+            return Ok(());
         };
         let known = self.access.known().clone();
         let console = &self.context.settings.console;
-        let provider = self
-            .clients
-            .issuers
-            .clone()
-            .zip(console.client_id.clone())
-            .filter(|_| console.enabled);
+        let has_provider = console.enabled && console.client_id.is_some();
         let parts = ApiParts {
             ports,
             authentication: router,
-            single_sign_on: provider.map(|(issuers, client_id)| SingleSignOn { issuers, client_id }),
+            single_sign_on: self.clients.issuers.clone().filter(|_| has_provider),
+            tickets: Box::new(Tickets(node)),
+            overview: Box::new(page.clone()),
             topology: Box::new(move || known.get()),
             tokens: Box::new(Tokens(self.access.clone())),
             environment: Arc::new(Machine),
         };
-        let options = options::admin::api(&self.context.settings, self.context.name.as_str());
+        let options = options::admin::api(
+            &self.context.settings,
+            self.context.name.as_str(),
+            &self.context.host,
+        )?;
         let api = admin_http::server(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
         for socket in sockets {
             let (api, security) = (api.clone(), Security::Implicit(Arc::clone(certificates)));
@@ -108,6 +118,7 @@ impl Server {
             });
         }
         self.frontends.api = Some(api);
+        Ok(())
     }
 }
 
@@ -127,5 +138,18 @@ struct Tokens(TopologyAccess);
 impl TokenStore for Tokens {
     async fn submit(&self, command: Command) -> Result<Result<(), topology::Rejection>, StoreError> {
         self.0.submit_and_learn(&command).await
+    }
+}
+
+/// Signs the console's tickets with the key of session tokens, and so follows its rotation.
+struct Tickets(Node);
+
+impl TicketSigner for Tickets {
+    fn mint(&self, claims: &ConsoleClaims) -> Vec<u8> {
+        self.0.tokens().mint_console_ticket(claims).into()
+    }
+
+    fn verify(&self, ticket: &[u8], now: Timestamp) -> Option<ConsoleClaims> {
+        self.0.tokens().console_ticket(ticket, now)
     }
 }

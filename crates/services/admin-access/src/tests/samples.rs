@@ -137,3 +137,13 @@ samples! {
         is_dry_run: false,
     };
 }
+
+impl Sample for mailstore::account_lists::ListQuery {
+    fn sample(_: &str) -> Self {
+        Self {
+            order: mailstore::account_lists::ListOrder::Address(String::new()),
+            after: None,
+            limit: 1,
+        }
+    }
+}

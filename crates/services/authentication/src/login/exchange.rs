@@ -13,6 +13,7 @@ use mailstore::login::{AppPassword, AppPasswordNumber, LoginChange};
 use mailstore::ports::{LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome, SecretChange};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, ReachedLimit, StoreError};
+use parking_lot::Mutex;
 use sasl::{
     AppVerifier, Authenticated, Exchange, Failure, Mechanism, PassClaims, PasswordLocation, Secret,
     SourceCheck, Step, UserProfile,
@@ -20,6 +21,7 @@ use sasl::{
 use tokio::time::Instant;
 
 use super::admission::{PendingLogin, account_at};
+use super::attempt::{Attempt, Findings};
 use super::last_login::USE_INTERVAL;
 use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
@@ -54,6 +56,7 @@ pub(super) struct LoginExchange {
     /// The same backend, while its verdict is pending.
     pub(super) referred: Option<BackendServer>,
     pub(super) progress: Progress,
+    findings: Arc<Mutex<Findings>>,
 }
 
 /// The state of an exchange.
@@ -160,9 +163,12 @@ impl LoginExchange {
 
     pub(super) fn new(
         authenticator: &Arc<Authenticator>,
-        (account, request): (Option<AccountId>, LoginRequest),
-        (claimant, delay): (Claimant, Duration),
+        account: Option<AccountId>,
+        request: LoginRequest,
+        claimant: Claimant,
+        delay: Duration,
         exchange: Exchange,
+        attempt: &Attempt,
     ) -> Self {
         Self {
             authenticator: Arc::clone(authenticator),
@@ -179,6 +185,7 @@ impl LoginExchange {
             backend: None,
             referred: None,
             progress: Progress::Begun,
+            findings: Arc::clone(&attempt.findings),
         }
     }
 
@@ -215,6 +222,9 @@ impl LoginExchange {
             let apps = AppVerifier::all(&own.app_passwords);
             self.exchange
                 .allow_app_passwords(apps.map_err(|error| StoreError::Internal(error.to_string()))?);
+        }
+        if own.is_none() {
+            self.findings.lock().owner = known.profile.as_ref().map(|profile| profile.address.clone());
         }
         self.profile = known.profile;
         if !sends_password {
@@ -339,6 +349,7 @@ impl LoginExchange {
             return Ok(Ok((own.account.address.clone(), Some(own))));
         };
         if let Err(failure) = check_profile(&self.request, &profile, self.has_bound) {
+            self.findings.lock().is_locked = failure == LoginFailure::Credentials;
             return Ok(Err(failure));
         }
         // The source determines the account, even if another account has the login name.

@@ -8,7 +8,9 @@ use mailstore::command::{Command, MessageCommand, Subject};
 use mailstore::flags::{FlagBits, FlagOperation};
 use mailstore::mailbox::Mailbox;
 use mailstore::plural::counted;
-use mailstore::support::{Attribution, MailSelection, RemovalRequest, RemovalStep, RemoveMail};
+use mailstore::support::{
+    Attribution, InheritedFlags, MailSelection, RemovalRequest, RemovalStep, RemoveMail,
+};
 use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
 use mailstore::{AccountId, Rejection, Reply, StoreError, UidSet};
 use mailstore_engine::read;
@@ -163,7 +165,7 @@ impl<'a> Remover<'a> {
                 return Ok(Some(obstacle.to_owned()));
             }
             if let Some((deleted, uids)) = found.deleted {
-                self.commit(self.command(&deleted, uids, UidSet::new())).await?;
+                self.commit(command(self.removal(&deleted, uids))).await?;
             }
             for (mailbox, messages) in &found.mailboxes {
                 for some in messages.chunks(ENTRY_MESSAGES) {
@@ -186,19 +188,24 @@ impl<'a> Remover<'a> {
         for (uid, flags) in originals().filter(|(_, flags)| *flags != FlagBits::EMPTY) {
             inherited.entry(flags).or_default().insert(uid);
         }
-        for (flags, uids) in inherited {
-            let store = MessageCommand::Store {
-                mailbox: mailbox.id,
-                uids,
-                operation: FlagOperation::Add,
-                flags: mailbox.named_flags(flags),
-                unchanged_since: None,
-            };
-            self.commit(Command::Message(store)).await?;
+        let inherited = Vec::from_iter(inherited.into_iter().map(|(flags, uids)| InheritedFlags {
+            mailbox: mailbox.id,
+            uids,
+            flags: mailbox.named_flags(flags),
+        }));
+        for flags in &inherited {
+            self.commit(store(flags.clone(), FlagOperation::Add)).await?;
         }
-        let uids = messages.iter().map(|message| message.uid).collect();
-        let remove = self.command(mailbox, uids, originals().map(|(uid, _)| uid).collect());
-        let Reply::Expunged(gone) = self.commit(remove).await? else {
+        let remove = RemoveMail {
+            originals: originals().map(|(uid, _)| uid).collect(),
+            inherited: if self.is_finalized() {
+                inherited
+            } else {
+                Vec::new()
+            },
+            ..self.removal(mailbox, messages.iter().map(|message| message.uid).collect())
+        };
+        let Reply::Expunged(gone) = self.commit(command(remove)).await? else {
             return Err(StoreError::Internal("unexpected reply to a removal".to_owned()));
         };
         let count = gone.uids.len();
@@ -212,8 +219,8 @@ impl<'a> Remover<'a> {
         Ok(count)
     }
 
-    fn command(&self, mailbox: &Mailbox, uids: UidSet, originals: UidSet) -> Command {
-        let remove = RemoveMail {
+    fn removal(&self, mailbox: &Mailbox, uids: UidSet) -> RemoveMail {
+        RemoveMail {
             id: self.request.id.clone(),
             rank: self.by.rank,
             is_hidden: !self.selection.is_duplicate
@@ -221,24 +228,62 @@ impl<'a> Remover<'a> {
             mailbox: mailbox.id,
             uid_validity: mailbox.uid_validity,
             uids,
-            originals,
+            originals: UidSet::new(),
+            inherited: Vec::new(),
             may_evict: self.may_evict(),
             remembers_marks: self.is_finalized(),
             is_marked_deleted: self.selection.is_marked_deleted,
             self_service: self.self_service.clone(),
-        };
-        Command::Undelete(UndeleteCommand::Remove(Box::new(remove)))
+        }
     }
 
     async fn commit(&self, command: Command) -> Result<Reply, StoreError> {
-        self.node
-            .store
-            .propose(Proposal {
-                by: self.by.clone(),
-                ..Proposal::new(Subject::Account(self.account), command)
-            })
-            .await
+        commit(self.node, self.account, command, self.by).await
     }
+}
+
+/// Takes from the originals what they had inherited from the duplicates that an undo has restored.
+pub(super) async fn return_flags(
+    node: &Node,
+    account: AccountId,
+    inherited: Vec<InheritedFlags>,
+    by: &Attribution,
+) -> Result<(), StoreError> {
+    for flags in inherited {
+        match commit(node, account, store(flags, FlagOperation::Remove), by).await {
+            // The user has deleted the originals' mailbox.
+            Ok(_) | Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+fn command(remove: RemoveMail) -> Command {
+    Command::Undelete(UndeleteCommand::Remove(Box::new(remove)))
+}
+
+fn store(inherited: InheritedFlags, operation: FlagOperation) -> Command {
+    Command::Message(MessageCommand::Store {
+        mailbox: inherited.mailbox,
+        uids: inherited.uids,
+        operation,
+        flags: inherited.flags,
+        unchanged_since: None,
+    })
+}
+
+async fn commit(
+    node: &Node,
+    account: AccountId,
+    command: Command,
+    by: &Attribution,
+) -> Result<Reply, StoreError> {
+    let proposal = Proposal {
+        by: by.clone(),
+        ..Proposal::new(Subject::Account(account), command)
+    };
+    node.store.propose(proposal).await
 }
 
 fn unreadable(found: &SelectedMail) -> Option<String> {

@@ -14,8 +14,10 @@ use mailstore::border::{Agent, BorderError};
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{
     AccessTokenFault, Administration, Authentication, Delivery, LoginFailure, RecipientRefusal, SaslOutcome,
+    SupportAdministration,
 };
 use mailstore::source_key::SourceKey;
+use mailstore::support::{HistoryKind, HistoryQuery};
 use parking_lot::Mutex;
 use sasl::{
     AuthError, ExternalVerifiers, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret,
@@ -103,6 +105,33 @@ async fn login(router: &AccountRouter, name: &str, password: &str) -> Result<Str
 async fn accounts(router: &AccountRouter) -> usize {
     let accounts = router.account_list().await.expect("a list");
     accounts.try_collect::<Vec<_>>().await.expect("a list").len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn history_has_failed_logins_under_every_name_of_the_source() {
+    let source = Arc::new(FakeSource::default());
+    source.add_john(0);
+    let world = world(3, &source).await;
+    let router = world.router();
+    let logins = async {
+        login(&router, "jdoe", PASSWORD).await.expect("a login");
+        for name in ["jdoe", JOHN, "office@example.org"] {
+            assert_eq!(
+                login(&router, name, "wrong").await,
+                Err(LoginFailure::Credentials)
+            );
+        }
+    };
+    world.with_maintenance(logins).await;
+    let history = router
+        .account_history(&by_address(JOHN), &HistoryQuery::default())
+        .await;
+    let mut items = history.expect("a history").items;
+    items.retain(|item| item.kind() == HistoryKind::LoginFailed);
+    assert_eq!(
+        Vec::from_iter(items.iter().map(|item| (item.count, item.detail.as_str()))),
+        [(3, "wrong password")]
+    );
 }
 
 #[tokio::test(start_paused = true)]

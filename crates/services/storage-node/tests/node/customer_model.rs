@@ -11,6 +11,7 @@ use std::time::Duration;
 use admin_access::{Authority, Guard};
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account::AccountState;
+use mailstore::account_lists::ListOrder;
 use mailstore::domain::{DomainName, DomainSettings};
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::ForwardingAdministration;
@@ -22,6 +23,7 @@ use mailstore::{AccountId, StoreError};
 use simulation::{Random, log_in};
 use topology::{AdminRole, FeatureLevel};
 
+use crate::account_lists::listed;
 use crate::customers::{Site, new_account};
 use crate::delivery::resolve;
 use crate::domains::{configure, domain};
@@ -351,6 +353,26 @@ impl Model {
         Ok(())
     }
 
+    /// Compares a domain's index of addresses with its accounts.
+    async fn is_index_right(&self, name: &str) -> bool {
+        let router = &self.site.router;
+        let Some(indexed) = listed(router, name, ListOrder::Address(String::new()), 1).await else {
+            return self.site.world.first().options.feature_level < FeatureLevel::CONSOLE;
+        };
+        let accounts = router
+            .domain_accounts(&domain(name), AccountPage::default())
+            .await
+            .expect("a domain");
+        let addresses = accounts.map_ok(|info| info.account.address.to_string());
+        indexed
+            == Vec::from_iter(
+                addresses
+                    .try_collect::<BTreeSet<_>>()
+                    .await
+                    .expect("all accounts"),
+            )
+    }
+
     async fn check(&mut self) {
         let (router, mut found) = (&self.site.router, Vec::new());
         for (number, customer) in &self.tokens {
@@ -373,6 +395,9 @@ impl Model {
                     self.domains.get(name) == Some(&owned.customer) || owned.aliased.contains(name);
                 found.push((is_meant, Broken::LinkToAnotherCustomer));
             }
+        }
+        for name in self.domains.keys() {
+            found.push((self.is_index_right(name).await, Broken::WrongList));
         }
         for (id, owned) in &self.accounts {
             let account = AccountSelector::Id(*id);

@@ -403,6 +403,7 @@ async fn daily_scan_corrects_the_index_but_spares_operations_in_progress() {
         account,
         storage_bytes,
         is_team: false,
+        name: None,
     };
     let damage = MemberChange {
         name: domain(ORG),
@@ -447,6 +448,7 @@ async fn domain_moves_with_its_slot() {
                 account: AccountId([number; 16]),
                 storage_bytes: None,
                 is_team: false,
+                name: None,
             }],
             released: Vec::new(),
             check: MemberCheck::Limits,

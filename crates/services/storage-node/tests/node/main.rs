@@ -1,6 +1,7 @@
 //! Integration tests of every port of a storage node, through the router and on a simulated disk.
 
 mod account_limits;
+mod account_lists;
 mod accounts;
 mod addresses;
 mod aliases;

@@ -209,5 +209,14 @@ section! {
         /// The console's client ID at `oauth.issuer`, for logins with OpenID Connect. It needs `oauth.keys_url`, and must not be among
         /// `oauth.audiences`. Empty disables such logins.
         client_id: Option<String> = "";
+        /// File with that client's secret, if the provider requires one. The server then redeems the authorization codes; otherwise the
+        /// browser does. Read only by storage nodes, at startup.
+        client_secret_file: Option<PathBuf> = "";
+        /// Provider name that the console displays; `autoconfig.display_name` or "Facteur" if empty.
+        name: Option<String> = "";
+        /// Logo that it displays, as a PNG, JPEG, WebP or SVG file of at most 256 KiB. Read at startup.
+        logo_file: Option<PathBuf> = "";
+        /// Target of its help link: an `https:`, `mailto:` or `tel:` URL.
+        help_url: Option<String> = "";
     }
 }

@@ -69,6 +69,9 @@ kinds! {
     MEMBER = 101,
     ALIAS_LINK = 102,
     REMOVED_LINK = 103,
+    ADDRESS_INDEX = 104,
+    ADDRESS_NODE = 105,
+    SURVEY = 106,
     // More account rows.
     HISTORY_RINGS = 110,
     HISTORY_ITEM = 111,

@@ -53,12 +53,19 @@ fn settings() -> impl Strategy<Value = DomainSettings> {
     )
 }
 
+fn survey() -> impl Strategy<Value = crate::account_lists::Survey> {
+    (time(), any::<u64>(), vec(account_id(), 0..3)).prop_map(|(time, count, first)| {
+        crate::account_lists::Survey {
+            time,
+            dormant: crate::account_lists::RankedAccounts { count, first },
+            ..Default::default()
+        }
+    })
+}
+
 pub fn domain_command() -> impl Strategy<Value = Command> {
-    let member = (account_id(), any::<Option<u64>>()).prop_map(|(account, storage_bytes)| Member {
-        account,
-        storage_bytes,
-        is_team: false,
-    });
+    let member = (account_id(), address(), any::<Option<u64>>(), any::<bool>())
+        .prop_map(|(account, address, bytes, is_team)| Member::new(account, &address, bytes, is_team));
     let check = prop_oneof![
         Just(MemberCheck::Limits),
         Just(MemberCheck::Nothing),
@@ -86,6 +93,7 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         ),
         any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
         Just(DomainCommand::Remove),
+        survey().prop_map(|survey| DomainCommand::RecordSurvey(Box::new(survey))),
         (address(), account_id(), time()).prop_map(|(alias, account, unchanged_since)| {
             DomainCommand::ChangeLinks(LinkChange {
                 added: vec![Link::Alias(alias)],

@@ -17,7 +17,7 @@ use super::{run, site};
 use crate::customers::Site;
 use crate::filtering::{activate_as, deliver_to};
 use crate::slots_fixture::until;
-use crate::support::{PASSWORD, by_address, leader_of, mail};
+use crate::support::{PASSWORD, address, by_address, leader_of, mail};
 use crate::teams::{ANNA, BEN, HOUR, Office};
 
 async fn history(caller: &impl SupportAdministration) -> Result<History, StoreError> {
@@ -56,6 +56,29 @@ async fn eventful_site(machines: usize) -> Site {
     }
     run(&mut phone, r#"ID ("name" "Phone"); CREATE Old; SELECT INBOX; MOVE 1 Old; SELECT Old; STORE 1 FLAGS \Deleted; EXPUNGE"#).await;
     site
+}
+
+#[tokio::test(start_paused = true)]
+async fn has_a_login_under_an_alias_with_its_reason() {
+    let (site, _phone) = site(1, 3).await;
+    for alias in ["sales@example.org", "info@example.org", "shop@example.org"] {
+        site.router
+            .alias_add(&by_address(ANNA), address(alias))
+            .await
+            .expect("added");
+        assert!(
+            log_in(&site.router, alias, PASSWORD)
+                .await
+                .expect("an answer")
+                .is_err()
+        );
+    }
+    let all = history(&site.router).await.expect("a history");
+    let failed = newest(&all, HistoryKind::LoginFailed);
+    assert_eq!(
+        (failed.count, failed.detail.as_str()),
+        (3, "an alias is no login name")
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,10 +5,12 @@ use mailstore::StoreError;
 use mailstore::ports::{AccountScope, Administration, SupportAdministration};
 use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
 use mailstore::undelete::DeletedQuery;
+use simulation::Random;
 
 use super::{run, site};
 use crate::customers::Site;
 use crate::filtering::deliver_to;
+use crate::sharing_fixture::ImapClient;
 use crate::support::{by_address, mail, messages_at_most, name};
 use crate::teams::{ANNA, BEN, Office};
 
@@ -288,28 +290,84 @@ async fn count_previews_the_matches_and_the_eviction() {
     assert_eq!(undo(&site).await, (2, 0));
 }
 
-#[tokio::test(start_paused = true)]
-async fn undo_brings_back_the_flags() {
-    let marked = MailSelection {
-        is_marked_deleted: true,
-        ..MailSelection::default()
-    };
-    let inbox = MailSelection {
-        mailbox: Some("INBOX".to_owned()),
-        ..MailSelection::default()
-    };
-    for selection in [marked, inbox, phishing()] {
-        let (site, mut anna) = site(1, 1).await;
-        deliver(&site, 1, &["Verify this", "Verify that"]).await;
+const FOLDERS: [&str; 4] = ["INBOX", "Work", "Trash", "Junk"];
+
+/// Stores random mail, some of it twice and some deleted again.
+async fn clutter(anna: &mut ImapClient, random: &mut Random) {
+    run(anna, r"CREATE Work; CREATE Junk (USE (\Junk))").await;
+    for folder in FOLDERS {
+        for _ in 0..8 {
+            let flags = [r"\Seen", r"\Flagged", r"\Deleted", "Urgent"].into_iter();
+            let flags = Vec::from_iter(flags.filter(|_| random.chance(30))).join(" ");
+            let (subject, number) = (
+                random.pick(&["Verify", "Lunch"]).expect("a subject"),
+                random.below(2),
+            );
+            let text = format!(
+                "From: {subject}@example.net\r\nMessage-ID: <{subject}{number}@x>\r\nSubject: {subject}\r\n\r\ntext"
+            );
+            anna.ok(&format!(
+                "APPEND {folder} ({flags}) {{{}+}}\r\n{text}",
+                text.len()
+            ))
+            .await;
+        }
         run(
-            &mut anna,
-            r"SELECT INBOX; STORE 1 FLAGS Work; STORE 2 FLAGS (\Deleted \Seen)",
+            anna,
+            &format!(r"SELECT {folder}; STORE 1 +FLAGS \Deleted; UID EXPUNGE 1"),
         )
         .await;
-        let before = anna.flags("1:*").await;
-        assert_ne!(last_step_for_anna(&site, selection, Some(2)).await.messages, 0);
+    }
+}
+
+/// Returns all that Anna sees of her mail, except UIDs, and the number of messages that she can restore.
+async fn state(site: &Site, anna: &mut ImapClient) -> (Vec<(&'static str, String)>, u64) {
+    let mut messages = Vec::new();
+    for folder in FOLDERS {
+        anna.ok(&format!("EXAMINE {folder}")).await;
+        let fetched = anna.ok("UID FETCH 1:* (FLAGS INTERNALDATE ENVELOPE)").await;
+        let items = fetched
+            .iter()
+            .map(|line| line.split_once("FLAGS").expect("flags").1);
+        messages.extend(items.map(|items| (folder, items.replace(r" \Recent", "").replace(r"\Recent", ""))));
+    }
+    messages.sort();
+    let deleted = site
+        .router
+        .deleted_list(&by_address(ANNA), &DeletedQuery::default())
+        .await;
+    (messages, deleted.expect("a list").messages)
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_brings_back_the_state_before_every_kind_of_removal() {
+    let kinds: [fn(&mut MailSelection); 8] = [
+        |kind| kind.is_duplicate = true,
+        |kind| kind.is_marked_deleted = true,
+        |kind| kind.mailbox = Some("Work".to_owned()),
+        |kind| kind.mailbox = Some(r"\Trash".to_owned()),
+        |kind| kind.mailbox = Some(r"\Junk".to_owned()),
+        |kind| kind.message_id = Some("<Verify0@x>".to_owned()),
+        |kind| kind.sender = Some("verify@example.net".to_owned()),
+        |kind| *kind = phishing(),
+    ];
+    for (seed, choose) in (0..24).zip(kinds.iter().cycle()) {
+        let (site, mut anna) = site(seed, 1).await;
+        clutter(&mut anna, &mut Random::new(seed)).await;
+        let mut selection = MailSelection::default();
+        choose(&mut selection);
+        let before = state(&site, &mut anna).await;
+        let removed = last_step_for_anna(&site, selection.clone(), Some(99)).await;
+        assert_ne!(
+            state(&site, &mut anna).await,
+            before,
+            "{selection:?}: {removed:?}"
+        );
         undo(&site).await;
-        anna.ok("SELECT INBOX").await;
-        assert_eq!(anna.flags("1:*").await, before);
+        assert_eq!(
+            state(&site, &mut anna).await,
+            before,
+            "seed {seed}: {selection:?}"
+        );
     }
 }

@@ -46,6 +46,9 @@ fn rule(kind: &str) -> Rule {
             "MEMBER",
             "ALIAS_LINK",
             "REMOVED_LINK",
+            "ADDRESS_INDEX",
+            "ADDRESS_NODE",
+            "SURVEY",
         ],
         // Serve the sessions and retries of the old cluster.
         &[

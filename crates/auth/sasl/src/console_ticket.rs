@@ -1,0 +1,132 @@
+//! Console tickets: a storage node's signed statement that somebody has logged in to the web console.
+//!
+//! A browser keeps the ticket instead of the password or API token. It names what the login rested on, which every request checks again,
+//! so a new password or a revocation ends it.
+
+use bytes::{BufMut, Bytes};
+use mailstore::AccountId;
+use mailstore::time::Timestamp;
+
+use crate::codec::Reader;
+use crate::error::TokenError;
+use crate::token::{KeyRing, TokenSigner};
+
+/// First byte of a console ticket; see `ticket.rs`.
+const KIND: u8 = 0xc3;
+const USER: u8 = 1;
+const STAFF: u8 = 2;
+
+/// The claims in a console ticket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConsoleClaims {
+    /// Who has logged in.
+    pub holder: TicketHolder,
+    /// When the ticket expires.
+    pub expires: Timestamp,
+}
+
+/// The holder of a console ticket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TicketHolder {
+    /// The owner of an account.
+    User {
+        /// The account.
+        account: AccountId,
+        /// The version of its credentials at the login.
+        credentials_version: u64,
+    },
+    /// The holder of an API token.
+    Staff {
+        /// The hash under which the token is stored.
+        token: [u8; 32],
+        /// When it was created. A person at an identity provider has the same hash with each new token.
+        created: Timestamp,
+    },
+}
+
+impl TokenSigner {
+    /// Returns a signed console ticket.
+    pub fn mint_console_ticket(&self, claims: &ConsoleClaims) -> Bytes {
+        let mut body = vec![KIND];
+        body.put_u32(self.id().0);
+        body.put_u64(claims.expires.0);
+        match claims.holder {
+            TicketHolder::User {
+                account,
+                credentials_version,
+            } => {
+                body.put_u8(USER);
+                body.put_slice(&account.0);
+                body.put_u64(credentials_version);
+            }
+            TicketHolder::Staff { token, created } => {
+                body.put_u8(STAFF);
+                body.put_slice(&token);
+                body.put_u64(created.0);
+            }
+        }
+        self.sign(body)
+    }
+}
+
+impl KeyRing {
+    /// Verifies a console ticket's signature and expiry, and returns its claims.
+    pub fn verify_console_ticket(&self, ticket: &[u8], now: Timestamp) -> Result<ConsoleClaims, TokenError> {
+        let claims = decode(&mut self.signed_body(ticket, KIND)?).ok_or(TokenError::Malformed)?;
+        if now >= claims.expires {
+            return Err(TokenError::Expired);
+        }
+        Ok(claims)
+    }
+}
+
+fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
+    let expires = Timestamp(reader.u64()?);
+    let holder = match reader.u8()? {
+        USER => TicketHolder::User {
+            account: AccountId(reader.array()?),
+            credentials_version: reader.u64()?,
+        },
+        STAFF => TicketHolder::Staff {
+            token: reader.array()?,
+            created: Timestamp(reader.u64()?),
+        },
+        _ => return None,
+    };
+    reader.is_empty().then_some(ConsoleClaims { holder, expires })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::secret::Secret;
+    use crate::token::KeyId;
+
+    #[test]
+    fn ticket_is_valid_only_unchanged_in_time_and_for_the_console() {
+        let signer = TokenSigner::from_seed(KeyId(1), &Secret::new([1; 32])).unwrap();
+        let mut ring = KeyRing::default();
+        ring.insert(signer.id(), signer.public_key());
+        let user = TicketHolder::User {
+            account: AccountId([2; 16]),
+            credentials_version: 3,
+        };
+        let staff = TicketHolder::Staff {
+            token: [4; 32],
+            created: Timestamp(5),
+        };
+        for holder in [user, staff] {
+            let expires = Timestamp(100);
+            let ticket = signer.mint_console_ticket(&ConsoleClaims { holder, expires });
+            let verify = |ticket: &[u8], now| ring.verify_console_ticket(ticket, Timestamp(now));
+            assert_eq!(verify(&ticket, 99), Ok(ConsoleClaims { holder, expires }));
+            assert_eq!(verify(&ticket, 100), Err(TokenError::Expired));
+            assert_eq!(ring.verify(&ticket, "", Timestamp(0)), Err(TokenError::Malformed));
+            for position in 0..ticket.len() {
+                let mut tampered = ticket.to_vec();
+                tampered[position] ^= 1;
+                assert!(verify(&tampered, 0).is_err() && verify(&ticket[..position], 0).is_err());
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+// The operator's home page: the state of the cluster. It changes nothing.
+
+/** @type {Record<string, [Mood, string]>} */
+const NODE_STATES = {
+  active: ["ok", t`Active`],
+  cordoned: ["warning", t`Cordoned`],
+  drained: ["warning", t`Drained`],
+  leaving: ["warning", t`Leaving`],
+  lost: ["problem", t`Lost`],
+  unreachable: ["problem", t`Unreachable`],
+  disk_hung: ["problem", t`Disk hung`],
+  disk_full: ["problem", t`Disk full`],
+};
+
+/** @template T @param {T | null | undefined} value @param {(value: T) => string} format */
+function orUnknown(value, format) {
+  return value === null || value === undefined ? t`Unknown` : format(value);
+}
+
+/** The doctor's own words are English, like the commands that it puts in backticks. @param {string} text */
+function english(text) {
+  const parts = text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part));
+  return element("span", { lang: "en" }, parts);
+}
+
+/** @param {Cluster} cluster */
+function verdict({ findings, unchecked, nodes }) {
+  const problems = findings.map(({ text, advice, command, on }) =>
+    box(
+      "notice problem stack",
+      element("strong", {}, english(text)),
+      paragraph(english(advice)),
+      paragraph(on && t`On ${on}: `, element("code", {}, command)),
+    ),
+  );
+  const gaps = unchecked.map((what) => notice("warning", rich`Not checked: ${english(what)}`));
+  if (problems.length || gaps.length) return [...problems, ...gaps];
+  const single = nodes.length === 1 && t`It has a single node, whose disk holds the only copy of the mail.`;
+  return [notice("ok", element("strong", {}, t`All is well.`), " ", single)];
+}
+
+/** @param {Site} site */
+function figures({ cluster, totals }) {
+  const { backup, second_site: standby } = cluster;
+  return box(
+    "tiles",
+    tile(t`Accounts`, orUnknown(totals?.accounts, formatCount), totals && t`in ${counted(totals.domains, t`domain|domains`)}`),
+    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), t`in one copy`),
+    tile(t`Outgoing queue`, orUnknown(cluster.queued_mail, formatCount), t`messages waiting`),
+    backup
+      ? tile(t`Last backup`, orUnknown(backup.age_seconds, formatAge), backup.failing && badge("problem", t`Failing`))
+      : tile(t`Last backup`, t`None`, badge("warning", t`Not set up`)),
+    standby
+      ? tile(t`Second site`, standby.name, t`lag: ${orUnknown(standby.lag_seconds, formatSpan)}`)
+      : tile(t`Second site`, t`None`, null),
+  );
+}
+
+/** @param {StorageNode} node @param {boolean} showsSite */
+function nodeCells(node, showsSite) {
+  const [mood, state] = NODE_STATES[node.state] ?? ["warning", node.state];
+  const used = node.used_percent !== null && [formatPercent(node.used_percent), bar(node.used_percent, 100)];
+  return {
+    [t`Node`]: [node.name, aside(joined(showsSite && node.site, node.zone))],
+    [t`State`]: badge(mood, state),
+    [t`Disk used by mail`]: used,
+    [t`Disk free`]: node.free_bytes !== null && formatSize(node.free_bytes),
+    [t`Groups led`]: t`${node.leads} of ${node.replicas}`,
+    [t`Version`]: node.version,
+  };
+}
+
+/** @param {Cluster} cluster */
+function changesCard({ moves, splits }) {
+  const moving = table(moves, "", ({ group, from, to, mail_bytes }) => ({
+    [t`Moving group`]: String(group),
+    [t`From`]: from,
+    [t`Moves to`]: to,
+    [t`Size`]: mail_bytes !== null && formatSize(mail_bytes),
+  }));
+  const splitting = table(splits, "", ({ group, new_group, slots_left, waits_because }) => ({
+    [t`Splitting group`]: String(group),
+    [t`New group`]: new_group === null ? t`Not begun` : String(new_group),
+    [t`Slots left`]: new_group !== null && formatCount(slots_left),
+    [t`Waits because`]: waits_because && english(waits_because),
+  }));
+  return card(t`Moves and splits`, null, moving, splitting, !moving && !splitting && hint(t`No group is moving or splitting.`));
+}
+
+async function homeScreen() {
+  /** @type {Site} */
+  const site = await get("/site");
+  const { cluster } = site;
+  const size = joined(
+    counted(cluster.nodes.length, t`node|nodes`),
+    counted(cluster.proxies, t`proxy|proxies`),
+    counted(cluster.groups, t`group|groups`),
+  );
+  const problems = cluster.findings.length;
+  const nodes = table(cluster.nodes, "", (node) => nodeCells(node, cluster.second_site !== null));
+  return [
+    titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
+    ...verdict(cluster),
+    figures(site),
+    card(t`Storage nodes`, hint(size), nodes),
+    changesCard(cluster),
+  ];
+}

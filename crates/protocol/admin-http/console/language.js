@@ -1,0 +1,63 @@
+// Translates into the browser's language. Each file in languages/ maps English texts to those of one language.
+
+/** @typedef {{page: Record<string, string>, server: Record<string, string>}} Language */
+
+/** @type {Record<string, Language>} */
+const LANGUAGES = { en: { page: {}, server: {} }, ...JSON.parse(byId("languages").textContent) };
+const LOCALE = navigator.languages.find((tag) => Object.hasOwn(LANGUAGES, languageOf(tag))) ?? "en";
+const LANGUAGE = LANGUAGES[languageOf(LOCALE)];
+const PLURALS = new Intl.PluralRules(LOCALE);
+/** The server's texts as patterns, the most specific first. */
+const SERVER_TEXTS = Object.entries(LANGUAGE.server)
+  .sort(([one], [other]) => other.length - one.length)
+  .map(([english, translated]) => {
+    const pattern = english.replace(/[.*+?^$()|[\]\\]/g, "\\$&").replace(/\{(\d)\}/g, "(?<value$1>.*?)");
+    return { pattern: new RegExp(`^${pattern}$`, "s"), translated };
+  });
+
+/** @param {string} tag */
+function languageOf(tag) {
+  return tag.split("-")[0].toLowerCase();
+}
+
+/**
+ * Translates a template whose values may be elements. In a language's file, they are {0}, {1} and so on.
+ * @param {TemplateStringsArray} parts @param {Part[]} values @returns {Part[]}
+ */
+function rich(parts, ...values) {
+  const english = parts.reduce((text, part, index) => `${text}{${index - 1}}${part}`);
+  const pieces = (LANGUAGE.page[english] ?? english).split(/\{(\d)\}/);
+  return pieces.map((piece, index) => (index % 2 ? values[Number(piece)] : piece));
+}
+
+/** Translates a text. @param {TemplateStringsArray} parts @param {(string | number | null | undefined)[]} values */
+function t(parts, ...values) {
+  return rich(parts, ...values.map(String)).join("");
+}
+
+/**
+ * Chooses among the forms of a translated noun, such as "message|messages". A language lists one for each of its plural categories, in
+ * the order zero, one, two, few, many, other; the last stands for the rest.
+ * @param {number} count @param {string} forms
+ */
+function counted(count, forms) {
+  const own = PLURALS.resolvedOptions().pluralCategories;
+  const categories = /** @type {const} */ (["zero", "one", "two", "few", "many", "other"]).filter((name) => own.includes(name));
+  const nouns = forms.split("|");
+  return `${formatCount(count)} ${nouns[categories.indexOf(PLURALS.select(count))] ?? nouns.at(-1)}`;
+}
+
+/** Translates a text that the server has written; `null` if the language lacks it. @param {string} text */
+function serverText(text) {
+  if (LANGUAGE === LANGUAGES.en) return text;
+  const known = SERVER_TEXTS.find(({ pattern }) => pattern.test(text));
+  const values = known?.pattern.exec(text)?.groups ?? {};
+  return known?.translated.replace(/\{(\d)\}/g, (_, index) => values[`value${index}`]) ?? null;
+}
+
+/** Translates the detail of a history item or of the inventory, which may be a list. Names stay as they are. @param {string?} text */
+function serverDetail(text) {
+  if (!text) return null;
+  const phrases = Object.hasOwn(LANGUAGE.server, text) ? [text] : text.split(", ");
+  return phrases.map((phrase) => serverText(phrase) ?? phrase).join(", ");
+}

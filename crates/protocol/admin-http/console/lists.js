@@ -1,0 +1,143 @@
+// The ordered lists of a domain's accounts, and the export of any list.
+
+const ORDERS = {
+  address: t`All, from A to Z`,
+  fullest: t`Fullest`,
+  dormant: t`Dormant for 90 days`,
+  suspended: t`Suspended accounts`,
+};
+/** A summary that is older than this comes from the daily scan. */
+const FRESH_SECONDS_MAX = 60;
+const EXPORT_PAGE_ITEMS = "1000";
+
+/** A spreadsheet runs a cell that begins like a formula, even in quotes. @param {string | number | null} value */
+function csvCell(value) {
+  if (typeof value !== "string") return String(value ?? "");
+  const text = /^\s*[=+\-@\uff1d\uff0b\uff0d\uff20]|^[\t\r\n]/.test(value) ? `'${value}` : value;
+  return `"${text.replaceAll('"', '""')}"`;
+}
+
+/**
+ * Returns a button that saves all pages of a list. After a failure it saves nothing, since a part would look like the whole.
+ * @template T @param {string} name @param {string} path @param {Query} query
+ * @param {(item: T) => Record<string, string | number | null>} cellsOf
+ */
+function exportButton(name, path, query, cellsOf) {
+  return button(t`Export CSV`, async () => {
+    // Where the comma is the decimal mark, spreadsheets expect semicolons.
+    const separator = (0.5).toLocaleString(LOCALE).includes(",") ? ";" : ",";
+    const lineOf = (/** @type {(string | number | null)[]} */ cells) => `${cells.map(csvCell).join(separator)}\r\n`;
+    /** @type {string[]} */
+    const lines = [];
+    let after = null;
+    do {
+      /** @type {Page<T>} */
+      const page = await get(path, { ...query, after, limit: EXPORT_PAGE_ITEMS });
+      const rows = page.items.map(cellsOf);
+      if (rows.length && !lines.length) lines.push(lineOf(Object.keys(rows[0])));
+      lines.push(...rows.map((row) => lineOf(Object.values(row))));
+      after = page.next;
+    } while (after);
+    // Without the byte order mark, Excel reads the file in the system's legacy encoding.
+    const href = URL.createObjectURL(new Blob(["\ufeff", lines.join("")], { type: "text/csv" }));
+    element("a", { href, download: `${name}.csv` }).click();
+    URL.revokeObjectURL(href);
+  });
+}
+
+/** Returns `null` while the server is still making a list. @template T @param {Promise<T>} request */
+function unlessPending(request) {
+  return request.catch((error) => (error.code === "not_ready" ? null : Promise.reject(error)));
+}
+
+/** @param {string} domain @returns {Promise<Summary?>} */
+function getSummary(domain) {
+  return unlessPending(get(pathOf("domains", domain, "summary")));
+}
+
+/** @param {Summary?} summary */
+function summaryAge(summary) {
+  if (!summary) return hint(t`This domain has not been scanned yet. That usually takes up to ten minutes.`);
+  const seconds = (Date.now() - Date.parse(summary.time)) / 1000;
+  return seconds > FRESH_SECONDS_MAX && hint(t`From the daily scan, ${formatAge(seconds)}.`);
+}
+
+/** @param {Account} account */
+function accountCells(account) {
+  return {
+    [t`Address`]: link(accountPath(account), account.address),
+    [t`State`]: accountState(account),
+    [t`Storage`]: gauge(account.usage.storage_bytes, account.quota.storage_bytes, formatSize),
+    [t`Last login`]: day(account.last_login),
+  };
+}
+
+/** @param {Account} account */
+function accountRecord({ address, state, usage, quota, last_login, created }) {
+  return {
+    [t`Address`]: address,
+    [t`State`]: ACCOUNT_STATES[state],
+    [t`Bytes used`]: usage.storage_bytes,
+    [t`Quota in bytes`]: quota.storage_bytes,
+    [t`Messages`]: usage.messages,
+    [t`Last login`]: last_login?.slice(0, 10) ?? null,
+    [t`Created`]: created.slice(0, 10),
+  };
+}
+
+/** Returns the order that the location selects. A beginning is always looked up among all accounts. */
+function selectedOrder() {
+  const { order, prefix } = route().query;
+  const beginning = prefix?.trim().replace(/@.*/, "");
+  return !beginning && Object.hasOwn(ORDERS, order) ? { order } : { order: "address", prefix: beginning };
+}
+
+/** @param {Domain} domain */
+async function accountsTab({ name, accounts }) {
+  const path = pathOf("domains", name, "accounts");
+  const selected = selectedOrder();
+  const isRanked = selected.order !== "address";
+  const isWhole = !isRanked && !selected.prefix;
+  /** @type {Page<Account>?} */
+  const ordered = await unlessPending(getPage(path, selected));
+  // Until an upgrade has sorted the accounts, they can still be listed by ID.
+  /** @type {Page<Account>?} */
+  const page = ordered ?? (isWhole ? await getPage(path) : null);
+  const filter = filterForm(filterField(t`Address begins with`, "prefix"), choice(t`Show`, "order", ORDERS, selected.order));
+  const actions = [
+    Boolean(page?.items.length) && exportButton(`${name}-${selected.order}`, path, ordered ? selected : {}, accountRecord),
+    may("provision") && button(t`Add account`, () => addAccount(name), "primary"),
+  ];
+  return card(
+    t`Accounts`,
+    actions,
+    accounts > 0 && filter,
+    !ordered && !isRanked && notice("", t`The accounts are still being sorted. To find one, enter its whole address above.`),
+    isRanked && summaryAge(await getSummary(name)),
+    isRanked && accounts > 1000 && hint(t`The list ends after 1,000 accounts.`),
+    page && [table(page.items, isWhole ? t`There are no accounts yet.` : t`No account matches.`, accountCells), pager(page)],
+  );
+}
+
+/** @param {Domain} domain */
+async function summaryTiles({ name }) {
+  const summary = await getSummary(name);
+  const ranked = (/** @type {number} */ count, /** @type {string} */ order) =>
+    link(withQuery(pathOf("domains", name, "accounts"), { order }), formatCount(count));
+  const tiles =
+    summary &&
+    box(
+      "tiles",
+      tile(t`Stored mail`, formatSize(summary.storage_bytes), t`in ${counted(summary.messages, t`message|messages`)}`),
+      tile(t`Nearly full`, ranked(summary.nearly_full, "fullest"), t`at 90 % of a quota`),
+      tile(t`Dormant`, ranked(summary.dormant, "dormant"), t`no login for 90 days`),
+      tile(t`Suspended accounts`, ranked(summary.suspended, "suspended"), null),
+    );
+  return box("stack", tiles, summaryAge(summary));
+}
+
+/** Sorts a list that the server gives in no order, if it fits on one page. @template T @param {Page<T>} page @param {(item: T) => string} nameOf */
+function sortedIfWhole(page, nameOf) {
+  const isWhole = !page.next && !route().query.after;
+  return isWhole ? page.items.toSorted((one, other) => nameOf(one).localeCompare(nameOf(other), LOCALE)) : page.items;
+}

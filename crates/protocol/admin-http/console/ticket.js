@@ -1,0 +1,82 @@
+// Keeps the login through a reload and in all tabs. The browser stores only the server's ticket, which expires.
+
+/** @typedef {{ticket: string, isOwner: boolean}} StoredTicket */
+
+const TICKET_KEY = `facteur.ticket ${BASE_URL}`;
+
+/** @returns {StoredTicket?} */
+function storedTicket() {
+  try {
+    return JSON.parse(localStorage.getItem(TICKET_KEY) ?? "null");
+  } catch {
+    return null;
+  }
+}
+
+/** @param {StoredTicket?} stored */
+function storeTicket(stored) {
+  try {
+    if (stored) localStorage.setItem(TICKET_KEY, JSON.stringify(stored));
+    else localStorage.removeItem(TICKET_KEY);
+  } catch {
+    // The browser blocks storage, so the login lasts as long as this page.
+  }
+}
+
+/** Asks whose ticket it is, and makes that the login. @param {StoredTicket} stored */
+async function useTicket({ ticket, isOwner }) {
+  /** @type {Account | Token} */
+  const caller = await send({ authorization: `Ticket ${ticket}` }, "GET", isOwner ? "/v1/me" : "/v1/whoami");
+  const { name, role, domains } = "role" in caller ? caller : { name: caller.address, role: "owner", domains: [] };
+  current.login = { ticket, name, role, domains };
+  current.failure = null;
+}
+
+/** Exchanges credentials for a ticket, and forgets them. @param {string} authorization @param {boolean} isOwner */
+async function logIn(authorization, isOwner = wantsOwnAccount()) {
+  const { ticket } = await send({ authorization }, "POST", isOwner ? "/v1/me/ticket" : "/v1/ticket");
+  await useTicket({ ticket, isOwner });
+  storeTicket({ ticket, isOwner });
+}
+
+/** Continues the login of another tab, or of this one before a reload. An outage does not end it. */
+async function resumeLogin() {
+  const stored = storedTicket();
+  if (!stored || current.login) return;
+  await useTicket(stored).catch((error) => {
+    if (![401, 403].includes(error.status)) throw error;
+    forgetTicket(stored.ticket);
+    current.failure = error;
+  });
+  // Another tab has logged out meanwhile.
+  if (storedTicket()?.ticket !== stored.ticket) current.login = null;
+}
+
+/** Another tab may have stored a newer one. @param {string} ticket */
+function forgetTicket(ticket) {
+  if (storedTicket()?.ticket === ticket) storeTicket(null);
+}
+
+/** Logs all tabs out. @param {unknown} [failure] Why the server has refused the ticket. */
+function logOut(failure) {
+  if (!failure) requireAuthentication();
+  if (current.login) forgetTicket(current.login.ticket);
+  current.failure = failure;
+  dropLogin();
+}
+
+/** Removes all that the login has shown. */
+function dropLogin() {
+  current.login = null;
+  closeDialogs();
+  fill(byId("announcement"));
+  fill(byId("screen"));
+  render();
+}
+
+function followOtherTabs() {
+  const follow = () => storedTicket()?.ticket !== current.login?.ticket && dropLogin();
+  window.addEventListener("storage", ({ key }) => [null, TICKET_KEY].includes(key) && follow());
+  // A page in the back/forward cache gets no events.
+  window.addEventListener("pageshow", ({ persisted }) => persisted && follow());
+}

@@ -1,0 +1,155 @@
+// A user's own page, by task. It calls nothing outside /v1/me.
+
+/** @type {Record<string, {title: string, summary: string, view: (account: Account) => Promise<Content> | Content}>} */
+const TASKS = {
+  password: { title: t`Change my password`, summary: t`Choose a new password for this address.`, view: passwordTask },
+  "out-of-office": {
+    title: t`Out of office`,
+    summary: t`Answer automatically while you are away.`,
+    view: async (account) => vacationCard(account, await runningScripts(account)),
+  },
+  forwarding: {
+    title: t`Forward my mail`,
+    summary: t`Pass new mail on to another address.`,
+    view: async (account) => forwardCard(account, await runningScripts(account)),
+  },
+  devices: { title: t`Set up a device`, summary: t`Read your mail on a phone or computer.`, view: deviceTask },
+  "deleted-mail": { title: t`Get back deleted mail`, summary: t`Restore messages and folders.`, view: deletedTab },
+  security: { title: t`Somebody is using my account`, summary: t`See who has logged in, and lock them out.`, view: securityTask },
+  folders: { title: t`What takes the space?`, summary: t`See the size of each folder.`, view: foldersTab },
+  history: { title: t`Where did my mail go?`, summary: t`See what arrived, was moved or was deleted.`, view: historyTab },
+};
+
+/** @param {Account} account */
+function newPasswordFields({ address }) {
+  const fresh = { type: "password", autocomplete: "new-password", minlength: "8" };
+  return [
+    input({ hidden: true, autocomplete: "username", value: address }),
+    field(t`Current password`, "old", { type: "password", autocomplete: "current-password" }),
+    field(t`New password`, "password", fresh, t`At least 8 characters, and not easy to guess.`),
+    field(t`Repeat the new password`, "repeated", fresh),
+  ];
+}
+
+/** @param {Values} values */
+function passwordChange({ old, password, repeated }) {
+  if (password !== repeated) throw new Error(t`The new passwords differ. Type them again.`);
+  return { current_password: old, new_password: password };
+}
+
+/** The change has ended the ticket. If no new one can be had, the login screen still reports the success. @param {Account} account @param {string} [password] */
+async function logInAgain({ address }, password) {
+  const renewed = password ? logIn(basic(address, password), true) : Promise.reject();
+  await renewed.catch(() => logOut(new Error(t`The change was made. Log in again.`)));
+}
+
+/** @param {Account} account */
+function passwordTask(account) {
+  if (account.from_source)
+    return notice("", t`Your password is managed elsewhere, so you cannot change it here.`, " ", helpLink(t`Get help`));
+  const form = actionForm({
+    text: t`Your mail programs will ask for the new password. App passwords stay valid.`,
+    fields: newPasswordFields(account),
+    verb: t`Change password`,
+    action: async (values) => {
+      await send({}, "POST", "/v1/me/password", { username: account.address, ...passwordChange(values) });
+      await logInAgain(account, values.password);
+      setLocation("/me");
+    },
+    done: t`Your password is changed.`,
+  });
+  return element("section", { class: "narrow" }, form);
+}
+
+/** @param {Account} account */
+function serversCard(account) {
+  const jobs = { imap: t`Incoming (IMAP)`, submission: t`Outgoing (SMTP)`, pop3: t`Incoming (POP3), if IMAP is not offered` };
+  const servers = Object.entries(jobs).flatMap(([protocol, job]) => {
+    const server = SITE.servers.find((offered) => offered.protocol === protocol);
+    return server ? { ...server, job } : [];
+  });
+  const list = table(servers, t`Your provider has not published its servers here. Ask for them.`, (server) => ({
+    [t`Server`]: [server.job, !account.protocols[server.protocol] && aside(t`Switched off for your account`)],
+    [t`Host name`]: element("code", {}, server.host),
+    [t`Port`]: String(server.port),
+    [t`Security`]: server.starttls ? "STARTTLS" : "SSL/TLS",
+  }));
+  return card(
+    t`Settings for your mail program`,
+    null,
+    paragraph(t`Add an account in the program, and enter your address and password. If it asks for more, use these settings.`),
+    facts({ [t`User name`]: element("code", {}, account.address), [t`Password`]: t`Your password, or an app password` }),
+    list,
+  );
+}
+
+/** @param {Account} account */
+function deviceTask(account) {
+  return loaded(serversCard(account), appPasswordsCard(account));
+}
+
+/** @param {Account} account @param {Inventory} inventory */
+function secureOwnAccount(account, { external_password }) {
+  const external = notice(
+    "warning",
+    t`Another system holds the password. Change it there first, or the intruder can log in again.`,
+  );
+  ask({
+    title: t`Lock everybody else out?`,
+    text: t`All devices are logged out. Forwards, automatic replies, filters, shared folders and app passwords stop working, yours too. No mail is deleted.`,
+    fields: external_password ? external : newPasswordFields(account),
+    verb: t`Secure my account`,
+    isDestructive: true,
+    action: async (values) => {
+      /** @type {Inventory} */
+      const disabled = await call("POST", "/me/secure", external_password ? {} : passwordChange(values));
+      await logInAgain(account, values.password);
+      const next = paragraph(
+        t`Enter the new password on your own devices. If you used the old one elsewhere, change it there too.`,
+      );
+      tell(t`Your account is secured`, next, disabledList(disabled));
+    },
+  });
+}
+
+/** @param {Account} account */
+async function securityTask(account) {
+  /** @type {Inventory} */
+  const inventory = await get("/me/inventory");
+  return loaded(
+    card(
+      t`Lock them out`,
+      button(t`Secure my account`, () => secureOwnAccount(account, inventory), "primary"),
+      paragraph(t`A new password is not enough, because an intruder can leave other ways to your mail. These are set up now:`),
+      inventoryList(inventory),
+    ),
+    loginsCard(account),
+  );
+}
+
+/** @param {Account} account */
+function tasksScreen(account) {
+  const { usage, quota } = account;
+  const tasks = Object.entries(TASKS).map(([name, { title, summary }]) =>
+    element("a", { href: `#/me/${name}` }, element("strong", {}, title), aside(summary)),
+  );
+  return [
+    heading(account.address),
+    facts({
+      [t`Storage`]: gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
+      [t`Your other addresses`]: account.aliases.join(", "),
+    }),
+    ...accountWarnings(account),
+    element("nav", { class: "tasks", "aria-label": t`Tasks` }, tasks),
+  ];
+}
+
+/** @param {string} name @returns {Promise<Content>} */
+async function userScreen(name) {
+  /** @type {Account} */
+  const account = await get("/me");
+  if (!Object.hasOwn(TASKS, name)) return tasksScreen(account);
+  const { title, view } = TASKS[name];
+  const back = element("nav", { "aria-label": t`Breadcrumbs` }, link("/me", t`My account`), ` (${account.address})`);
+  return present([back, heading(title), await Promise.resolve(view(account)).catch(errorNotice)]);
+}

@@ -1,0 +1,146 @@
+//! The accounts of a domain in several orders, and their totals.
+
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use futures::TryStreamExt;
+use mailstore::account_lists::{ListOrder, ListQuery, Ranking};
+use mailstore::address::Address;
+use mailstore::ports::{AccountLists, TenantAdministration};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use crate::callers::Admin;
+use crate::input::{self, DomainPath, Paging};
+use crate::problem::Problem;
+use crate::routes::Routes;
+use crate::views::{Account, Page, Time};
+
+/// Selects and orders accounts.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct AccountFilter {
+    /// Without it, the order is by id. `fullest`, `dormant` and `suspended` list the first 1,000 of the domain's summary.
+    #[param(inline)]
+    order: Option<Order>,
+    /// With `order=address`: the beginning of the address, without the domain.
+    prefix: Option<String>,
+    /// The `next` of the previous page.
+    after: Option<String>,
+    /// Maximum number of items.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u16>,
+}
+
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Order {
+    Address,
+    Fullest,
+    Dormant,
+    Suspended,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DomainSummary {
+    /// When the accounts were read: now in a domain of up to 100 accounts, and otherwise in the last daily scan.
+    time: Time,
+    accounts: u64,
+    storage_bytes: u64,
+    messages: u64,
+    /// The accounts that use 90 % of a quota or more.
+    nearly_full: u64,
+    /// The accounts without a login for 90 days.
+    dormant: u64,
+    suspended: u64,
+}
+
+impl AccountFilter {
+    /// Returns `None` for the order by id.
+    fn order(&self) -> Result<Option<ListOrder>, Problem> {
+        Ok(match (self.order, self.prefix.as_deref().map(str::trim)) {
+            (Some(Order::Address), Some(prefix)) if prefix.contains('@') => {
+                return Err(Problem::invalid("`prefix` must not have a domain"));
+            }
+            (Some(Order::Address), prefix) => {
+                let typed = prefix.unwrap_or_default();
+                let stored =
+                    Address::prepared(typed).map_or_else(|| typed.to_owned(), |name| name.to_string());
+                Some(ListOrder::Address(stored))
+            }
+            (_, Some(_)) => return Err(Problem::invalid("`prefix` needs `order=address`")),
+            (Some(Order::Fullest), None) => Some(ListOrder::Ranked(Ranking::Fullest)),
+            (Some(Order::Dormant), None) => Some(ListOrder::Ranked(Ranking::Dormant)),
+            (Some(Order::Suspended), None) => Some(ListOrder::Ranked(Ranking::Suspended)),
+            (None, None) => None,
+        })
+    }
+}
+
+fn not_ready() -> Problem {
+    let detail = "this list is still being made, or needs `facteur cluster finalize-upgrade`";
+    Problem::new(StatusCode::CONFLICT, "not_ready", detail)
+}
+
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_accounts))
+        .routes(routes!(get_domain_summary))
+}
+
+/// List the accounts of a domain
+///
+/// Each account is shown as it is now. With an `order`, a page can be short although it has a `next`.
+#[utoipa::path(get, path = "/v1/domains/{domain}/accounts", tag = "accounts", params(DomainPath, AccountFilter),
+    responses((status = 200, description = "One page.", body = Page<Account>)))]
+async fn list_accounts(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+    Query(filter): Query<AccountFilter>,
+) -> Result<Json<Page<Account>>, Problem> {
+    let name = path.name()?;
+    let order = filter.order()?;
+    let paging = Paging {
+        after: filter.after,
+        limit: filter.limit,
+    };
+    let limit = paging.limit()?;
+    let Some(order) = order else {
+        let accounts = ports
+            .domain_accounts(&name, input::account_page(&paging)?)
+            .await?;
+        let items = accounts.map_ok(Account::from).try_collect().await?;
+        return Ok(Json(Page::of(items, limit, |account| account.id.clone())));
+    };
+    let query = ListQuery {
+        order,
+        after: paging.after,
+        limit,
+    };
+    let list = ports.account_page(&name, &query).await?.ok_or_else(not_ready)?;
+    let items = list.accounts.into_iter().map(Account::from).collect();
+    Ok(Json(Page::new(items, list.next)))
+}
+
+/// Show the totals of a domain
+///
+/// Unlike `usage`, it takes no longer in a large domain, whose figures can be a day old.
+#[utoipa::path(get, path = "/v1/domains/{domain}/summary", tag = "domains", params(DomainPath),
+    responses((status = 200, description = "The totals.", body = DomainSummary)))]
+async fn get_domain_summary(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+) -> Result<Json<DomainSummary>, Problem> {
+    let survey = ports.domain_summary(&path.name()?).await?.ok_or_else(not_ready)?;
+    Ok(Json(DomainSummary {
+        time: survey.time.into(),
+        accounts: survey.accounts,
+        storage_bytes: survey.storage_bytes,
+        messages: survey.messages,
+        nearly_full: survey.fullest.count,
+        dormant: survey.dormant.count,
+        suspended: survey.suspended.count,
+    }))
+}

@@ -1,0 +1,140 @@
+//! Turns a diagnosis into the overview of the console's home page. A figure that any leader leaves out is unknown, not smaller.
+
+use admin_http::overview::{
+    BackupOverview, ClusterOverview, Finding, GroupSplit, NodeOverview, ReplicaMove, SecondSite,
+};
+use diagnosis::{Check, CheckState, ClusterState, Diagnosis, Problem};
+use mailstore::NodeId;
+use rpc::ProcessReport;
+use topology::{Node, NodeState};
+
+pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
+    let state = &cluster.state;
+    let groups = || state.topology.groups.keys();
+    let leaders = leaders(cluster);
+    let findings = cluster
+        .problems
+        .iter()
+        .map(|problem| finding(problem, shows_causes));
+    ClusterOverview {
+        findings: findings.collect(),
+        unchecked: cluster.unchecked.clone(),
+        nodes: nodes(cluster),
+        proxies: cluster
+            .running()
+            .filter(|process| process.has_role("proxy"))
+            .count(),
+        groups: groups().count(),
+        mail_bytes: groups()
+            .filter(|group| group.0 > 0)
+            .map(|group| state.known_size(*group))
+            .sum(),
+        moves: moves(state),
+        splits: splits(state),
+        backup: backup(cluster, leaders.as_deref()),
+        second_site: second_site(state),
+        queued_mail: leaders.and_then(|leaders| leaders.iter().map(|leader| leader.queued_mail).sum()),
+    }
+}
+
+/// Returns the reports of the nodes that lead groups; `None` if a group has no leader that reports.
+fn leaders(cluster: &Diagnosis) -> Option<Vec<&ProcessReport>> {
+    let groups = cluster.state.topology.groups.keys();
+    let mut nodes = groups
+        .map(|group| Some(cluster.state.leader(*group)?.0))
+        .collect::<Option<Vec<NodeId>>>()?;
+    nodes.sort_unstable();
+    nodes.dedup();
+    nodes.into_iter().map(|node| cluster.report_of(node)).collect()
+}
+
+fn finding(problem: &Problem, shows_causes: bool) -> Finding {
+    Finding {
+        check: problem.check.as_str(),
+        text: if shows_causes {
+            &problem.text
+        } else {
+            &problem.public_text
+        }
+        .clone(),
+        advice: problem.fix.advice.clone(),
+        command: problem.fix.command.clone(),
+        on: problem.fix.on.clone(),
+    }
+}
+
+fn nodes(cluster: &Diagnosis) -> Vec<NodeOverview> {
+    let state = &cluster.state;
+    let shares = state.shares();
+    let nodes = state.topology.nodes.iter().map(|(&id, node)| {
+        let shares = shares.as_ref().filter(|_| state.is_reachable(id));
+        NodeOverview {
+            name: node.name.clone(),
+            zone: node.zone.clone(),
+            site: node.site.clone(),
+            state: condition(state, id, node),
+            version: node.version.clone(),
+            leads: state.leads(id),
+            replicas: state.topology.replicas_on(id).count(),
+            used_percent: shares.map(|shares| shares.used(id).as_percent()),
+            free_bytes: cluster.report_of(id).and_then(|report| report.disk_free_bytes),
+        }
+    });
+    nodes.collect()
+}
+
+fn condition(state: &ClusterState, id: NodeId, node: &Node) -> &'static str {
+    match state.reports.get(&id).filter(|report| report.reachable) {
+        _ if node.state == NodeState::Lost => node.state.as_str(),
+        None => "unreachable",
+        Some(report) if !report.disk_stall.is_zero() => "disk_hung",
+        Some(report) if report.disk_at_reserve => "disk_full",
+        Some(_) => node.state.as_str(),
+    }
+}
+
+fn moves(state: &ClusterState) -> Vec<ReplicaMove> {
+    let changes = state.pending_changes(&state.observed()).into_iter();
+    let moves = changes.filter(|change| change.begun).map(|change| ReplicaMove {
+        group: change.group.0,
+        from: change.from.map(|node| state.name(node)),
+        to: change.to.map(|node| state.name(node)),
+        mail_bytes: state.known_size(change.group),
+    });
+    moves.collect()
+}
+
+fn splits(state: &ClusterState) -> Vec<GroupSplit> {
+    let splits = state.splits().into_iter().map(|split| GroupSplit {
+        group: split.from.0,
+        new_group: split.to.map(|group| group.0),
+        slots_left: split.slots_left,
+        waits_because: split.hold.map(|hold| state.describe_hold(hold)),
+    });
+    splits.collect()
+}
+
+fn backup(cluster: &Diagnosis, leaders: Option<&[&ProcessReport]>) -> Option<BackupOverview> {
+    let state = cluster.check_state(Check::Backups);
+    let ages = leaders.and_then(|leaders| {
+        let ages = leaders
+            .iter()
+            .map(|leader| Some(leader.last_backup?.age.as_secs()));
+        ages.collect::<Option<Vec<_>>>()
+    });
+    (state != CheckState::Unused).then(|| BackupOverview {
+        age_seconds: ages.and_then(|ages| ages.into_iter().max()),
+        failing: state == CheckState::Problem,
+    })
+}
+
+fn second_site(state: &ClusterState) -> Option<SecondSite> {
+    let has_all = state
+        .groups_with_standby(|standby| standby.recovery_point().is_none())
+        .is_empty();
+    let point = state.recovery_point().filter(|_| has_all);
+    Some(SecondSite {
+        name: state.topology.sites.standby.clone()?,
+        lag_seconds: point.map(|point| point.age().as_secs()),
+    })
+}

@@ -1,0 +1,75 @@
+"""A French help desk works through the tickets of the demo's customers."""
+
+import re
+
+import pytest
+from monitoring.demo import wait_until
+from playwright.sync_api import expect
+
+from .server import Server
+from .visitor import Visitor
+
+ENGLISH = re.compile(r"\b(the|is|not|with|wrong|added|changed|created|disabled|keeps|to)\b")
+
+
+@pytest.fixture
+def locale() -> str:
+    """Overrides the browser's language."""
+    return "fr-FR"
+
+
+@pytest.fixture
+def desk(visitor: Visitor, server: Server, domain: str) -> Visitor:
+    """A member of the site's help desk."""
+    visitor.log_in_staff(server.token(domain, "help-desk"))
+    return visitor
+
+
+def test_stolen_account_is_found_and_secured(desk: Visitor, server: Server) -> None:
+    luc = "luc.bernard@brasserie.example"
+    server.deliver(luc)
+    forwarded = server.directory / "outgoing"
+    wait_until(lambda: any("collector@" in file.read_text() for file in forwarded.glob("*.eml")), 60, "the forward")
+    desk.find("luc@brasserie.example")
+    desk.follow("luc.bernard")
+    desk.sees("Échec de connexion", "mot de passe incorrect", "203.0.113.66")
+    desk.press("Sécuriser le compte")
+    desk.answer("Sécuriser le compte", about=luc)
+    desk.take_code("Fermer")
+    desk.tab("Historique")
+    desk.sees("transfert vers collector@thief.example désactivé", "Mail sync désactivé")
+    for name in desk.page.locator(".tabs a").all_inner_texts():
+        desk.tab(name)
+        assert not ENGLISH.findall(desk.main.inner_text())
+    assert desk.page.evaluate("document.documentElement.lang") == "fr-FR"
+
+
+def test_full_account_gets_space_and_deleted_mail_returns(desk: Visitor, server: Server) -> None:
+    desk.find("ines.costa@studio.example")
+    desk.sees("Le compte est plein", "Kio")
+    desk.follow("Voir ce qui prend de la place")
+    desk.press("Corbeille")
+    desk.answer("Supprimer")
+    desk.take_code("Fermer")
+    server.deliver("ines.costa@studio.example")
+    anne = "anne.martin@brasserie.example"
+    before = server.messages(anne)
+    desk.find(anne)
+    desk.tab("Courrier supprimé")
+    desk.press("Tout restaurer")
+    desk.answer("Restaurer")
+    assert server.messages(anne) > before
+
+
+def test_errors_are_french_and_fit_a_phone(visitor: Visitor, server: Server, anna: str) -> None:
+    visitor.page.set_viewport_size({"width": 360, "height": 800})
+    visitor.log_in_user(anna, "faux")
+    expect(visitor.page.get_by_role("alert")).to_contain_text("Identifiant ou mot de passe incorrect")
+    visitor.log_in_user(anna)
+    visitor.task("Absence")
+    visitor.press("Définir une réponse")
+    visitor.answer("Enregistrer", {"Texte": "Absente", "Début": "2099-02-01T09:00", "Fin": "2099-01-01T09:00"})
+    expect(visitor.dialog.get_by_role("alert")).to_contain_text("La fin ne suit pas le début")
+    visitor.audit()
+    visitor.log_in_staff(server.site_token, f"/find/{anna}")
+    visitor.audit_tabs()
