@@ -80,7 +80,7 @@ const USAGE: &str = "usage: cargo xtask <task>
                     --help lists the options
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,
-                    tokens, reads, domain; or, alone, the memory of the blob store: blob-memory
+                    tokens, reads, domain; or, alone, the memory of the blob store: blob-memory, or of the tables: churn
   bench compare [--dist] [options..]
                     benchmark Facteur against Debian's Dovecot and print one table: --quick, --runs N, --cluster,
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;

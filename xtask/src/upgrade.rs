@@ -7,10 +7,11 @@ use anyhow::Result;
 use crate::{run, suites, test_build};
 
 /// The tests that replace one binary with the other.
-const TESTS: [&str; 4] = [
+const TESTS: [&str; 5] = [
     "takeover::a_restore_takes_the_recovered_history_although_old_nodes_wrote_later",
     "upgrade::the_next_version_comes_and_goes_without_a_failed_command",
     "upgrade::each_version_refills_a_node_of_the_other",
+    "upgrade::groups_of_the_earlier_version_split_after_the_upgrade",
     "upgrade::two_sites::clients_keep_their_state_and_the_second_site_all_mail",
 ];
 

@@ -23,7 +23,7 @@ use simulation::{World, WorldOptions};
 use crate::{MACHINE, say};
 use workload::Workload;
 
-const MIB: u64 = 1 << 20;
+pub const MIB: u64 = 1 << 20;
 /// Caches and segments are small, like the node, so that they fill early.
 const CACHE_BYTES: u64 = 8 * MIB;
 const SEGMENT_BYTES: u64 = 8 * MIB;
@@ -155,7 +155,7 @@ async fn start(options: &Options, engine: &str, data: &Path) -> World {
     world
 }
 
-fn tables(engine: &str, directory: PathBuf) -> Arc<dyn Engine> {
+pub fn tables(engine: &str, directory: PathBuf) -> Arc<dyn Engine> {
     if engine == "fjall" {
         let options = FjallOptions {
             directory,

@@ -1,4 +1,4 @@
-//! The time that a portal needs for the page of one small domain on a small and a large site, and what logins add to the log.
+//! The time that a portal and the console need for a page on a small and a large site, and what logins add to the log.
 //!
 //! Pages alternate between the two servers, so that a change in the machine's speed affects both alike.
 
@@ -22,13 +22,24 @@ const DOMAIN: &str = "acme.example";
 const ACCOUNTS: usize = 20;
 /// Number of removed accounts in the domain.
 const REMOVED: usize = 2;
-/// The requests of a page, below the domain's path, and the length of the list that each returns.
-const PAGE: [(&str, Option<usize>); 5] = [
-    ("", None),
-    ("/accounts", Some(ACCOUNTS)),
-    ("/aliases", Some(ACCOUNTS)),
-    ("/removed-accounts", Some(REMOVED)),
-    ("/usage", None),
+/// The paths of a page's requests, and the length of the list that each returns.
+type Page = [(&'static str, Option<usize>)];
+const PORTAL_PAGE: &Page = &[
+    ("domains/acme.example", None),
+    ("domains/acme.example/accounts", Some(ACCOUNTS)),
+    ("domains/acme.example/aliases", Some(ACCOUNTS)),
+    ("domains/acme.example/removed-accounts", Some(REMOVED)),
+    ("domains/acme.example/usage", None),
+];
+/// The home page, the domain of all other accounts, and a search in it.
+const CONSOLE_PAGE: &Page = &[
+    ("site", None),
+    ("domains/example.org", None),
+    ("domains/example.org/accounts?order=address&limit=10", Some(10)),
+    (
+        "domains/example.org/accounts?order=address&prefix=load9&limit=1",
+        Some(1),
+    ),
 ];
 
 /// The options of the benchmark.
@@ -63,18 +74,23 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let report = |name, value, aim| report(BenchmarkResult { name, value, aim });
     let sizes = [options.small, options.large];
     let sites = sizes.map(|accounts| log::timed("adding accounts", || Site::start(accounts)));
-    let medians = median_page_times(&sites, options.pages)
-        .map_err(|error| format!("failed to read the page: {error}"))?;
-    for (accounts, median) in sizes.into_iter().zip(medians) {
-        let name = format!("page of a domain of {ACCOUNTS} among {accounts} accounts, median");
-        report(name, format!("{:.2} ms", median.as_secs_f64() * 1e3), "");
+    for (name, page) in [
+        ("a portal's small domain", PORTAL_PAGE),
+        ("the console's large domain", CONSOLE_PAGE),
+    ] {
+        let medians = median_page_times(&sites, page, options.pages)
+            .map_err(|error| format!("failed to read the page: {error}"))?;
+        for (accounts, median) in sizes.into_iter().zip(medians) {
+            let name = format!("{name}, with {accounts} accounts, median");
+            report(name, format!("{:.2} ms", median.as_secs_f64() * 1e3), "");
+        }
+        let ratio = medians[1].div_duration_f64(medians[0]);
+        report(
+            "the large site against the small one".to_owned(),
+            format!("{ratio:.2} times"),
+            "about 1",
+        );
     }
-    let ratio = medians[1].div_duration_f64(medians[0]);
-    report(
-        "the large site against the small one".to_owned(),
-        format!("{ratio:.2} times"),
-        "about 1",
-    );
 
     let server = &sites[0].server;
     let before = log_entries(server);
@@ -114,15 +130,7 @@ impl Site {
                 false => server.admin_ok(&["account", "remove", &address, "--yes"]),
             };
         }
-        let token = server.admin_ok(&[
-            "token",
-            "add",
-            "portal",
-            "--role",
-            "domain-admin",
-            "--domain",
-            DOMAIN,
-        ]);
+        let token = server.admin_ok(&["token", "add", "portal", "--role", "read-only"]);
         Self {
             server,
             api,
@@ -131,34 +139,30 @@ impl Site {
     }
 
     /// Returns the time of the page's requests, one after the other, without that of the TLS handshake.
-    fn time_page(&self) -> io::Result<Duration> {
+    fn time_page(&self, page: &Page) -> io::Result<Duration> {
         let Self { server, api, token } = self;
         let stream = Stream::connect(*api, wait::LIMIT)?.secure(&server.certificates().client())?;
         let (mut connection, started) = (BufReader::new(stream), Instant::now());
-        for (path, length) in PAGE {
-            let request = format!(
-                "GET /v1/domains/{DOMAIN}{path} HTTP/1.1\r\nHost: {api}\r\nAuthorization: Bearer {token}\r\n\r\n"
-            );
+        for &(path, length) in page {
+            let request =
+                format!("GET /v1/{path} HTTP/1.1\r\nHost: {api}\r\nAuthorization: Bearer {token}\r\n\r\n");
             connection.get_mut().write_all(request.as_bytes())?;
             connection.get_mut().flush()?;
             let response = HttpMessage::read(&mut connection)?;
             let body: Value = serde_json::from_str(&response.body)?;
             if !response.start.contains(" 200") || body["items"].as_array().map(Vec::len) != length {
-                return Err(io::Error::other(format!(
-                    "{DOMAIN}{path}: {}: {body}",
-                    response.start
-                )));
+                return Err(io::Error::other(format!("{path}: {}: {body}", response.start)));
             }
         }
         Ok(started.elapsed())
     }
 }
 
-fn median_page_times(sites: &[Site; 2], pages: u32) -> io::Result<[Duration; 2]> {
+fn median_page_times(sites: &[Site; 2], page: &Page, pages: u32) -> io::Result<[Duration; 2]> {
     let mut times = [Vec::new(), Vec::new()];
     for _ in 0..pages {
         for (site, times) in sites.iter().zip(&mut times) {
-            times.push(site.time_page()?);
+            times.push(site.time_page(page)?);
         }
     }
     Ok(times.map(|mut times| {

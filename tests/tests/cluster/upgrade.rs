@@ -115,6 +115,45 @@ fn the_next_version_comes_and_goes_without_a_failed_command() {
     load.end();
 }
 
+/// `cargo xtask upgrade` runs this test with a release that could not split.
+#[test]
+fn groups_of_the_earlier_version_split_after_the_upgrade() {
+    let mut cluster = cluster();
+    let users = Vec::from_iter((0..12).map(|number| format!("user{number}@example.org")));
+    let sent = |user: &str| [mail::incompressible_message(user, 300_000)];
+    for user in &users {
+        cluster.nodes[0].add_account(user, &cluster.access().password, &[]);
+        Imap::login_as(cluster.access(), user).append_all("INBOX", &sent(user));
+    }
+    let load = SteadyLoad::begin(&cluster.proxies);
+    replace_nodes(&mut cluster, &load, binary::next());
+    replace_proxies(&mut cluster, &load, binary::next());
+    administer(&cluster, &["cluster", "finalize-upgrade"]);
+    let groups = |cluster: &Cluster| {
+        let status = cluster.nodes[0].admin_json(&["cluster", "status"]);
+        status["groups"].as_array().expect("groups").len()
+    };
+    let before = groups(&cluster);
+    for node in &mut cluster.nodes {
+        node.reconfigure(|options| options.set("cluster", "group_bytes_max", "\"1MiB\""));
+    }
+    replace_nodes(&mut cluster, &load, binary::next());
+    wait::until("a split", || (groups(&cluster) > before).then_some(()));
+    load.end();
+    wait::until("the end of the splits", || {
+        cluster.nodes[0].admin_json(&["layout", "plan"])["splits"][0]
+            .is_null()
+            .then_some(())
+    });
+    for user in &users {
+        let stored = Imap::login_as(cluster.access(), user).dump("INBOX").into_iter();
+        assert!(
+            stored.map(|message| message.body).eq(sent(user)),
+            "the mail of {user} differs"
+        );
+    }
+}
+
 /// Every disk is emptied in turn, so the mail survives only as copies that have passed between the versions in both
 /// directions. `cargo xtask upgrade` runs this test with released binaries.
 #[test]
