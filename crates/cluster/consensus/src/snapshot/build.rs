@@ -117,7 +117,13 @@ impl SnapshotBuild {
                     None => self.finish().map(Some),
                 };
             };
-            self.carry_over(&subject, section)?;
+            match self.carry_over(&subject, section) {
+                Err(error @ SnapshotError::Damaged { .. }) => {
+                    tracing::warn!(%error, "failed to copy a part of the previous snapshot; reading its subject from the tables");
+                    return self.begin_capture(subject).map(|()| None);
+                }
+                carried => carried?,
+            }
             if self.written_bytes >= bytes_max {
                 break;
             }

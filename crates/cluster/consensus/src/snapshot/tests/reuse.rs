@@ -89,6 +89,22 @@ fn damaged_parts_are_written_again() {
 }
 
 #[test]
+fn unchanged_subject_that_is_damaged_in_a_sparse_pack_is_read_from_the_tables() {
+    let replica = Replica::new();
+    replica.put(1, [0], [1; ROW_BYTES]);
+    replica.write(2, 0..SUBJECTS);
+    replica.build();
+    let pack = replica.files()[1].clone();
+    // The pack begins with the subject that stays unchanged.
+    let damaged = path(&format!("snapshots/{pack}"));
+    assert!(replica.disk.flip_bits(&damaged, ROW_BYTES as u64 / 2, 1));
+    replica.write(3, 0..SUBJECTS);
+    replica.build();
+    assert!(!replica.files().contains(&pack));
+    assert_eq!(replica.rebuilt_rows(), replica.rows());
+}
+
+#[test]
 fn sparse_packs_are_emptied_while_their_subject_keeps_changing() {
     let replica = Replica::with_large_subject();
     let first_pack = replica.files()[1].clone();
