@@ -14,6 +14,7 @@ use mailstore::account_lists::{SMALL_DOMAIN_ACCOUNTS_MAX, Surveyor};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::{Domain, DomainCommand, DomainName, DomainPolicy, Member, MemberChange, MemberCheck};
+use mailstore::links::Link;
 use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -307,19 +308,17 @@ impl AccountRouter {
         let mut scan = Scan::default();
         let mut pages = accounts.try_chunks(PAGE_MEMBERS as usize);
         while let Some(page) = pages.try_next().await.map_err(|failed| failed.1)? {
-            let check = |info: AccountInfo| {
+            let mut checks = Vec::new();
+            for info in &page {
                 let domain = DomainName::of(&info.account.address);
                 let slot = domain.map_or(info.account.id.slot(), |name| name.id().slot());
-                let check = async move {
-                    self.reconcile_member(&info.account).await?;
-                    if has_links {
-                        self.reconcile_links_of(&info).await?;
-                    }
-                    Ok(())
-                };
-                (self.group_at(slot), check.boxed())
-            };
-            scan.run(page.into_iter().map(check).collect()).await;
+                checks.push((self.group_at(slot), self.reconcile_member(&info.account).boxed()));
+                for (name, link) in Link::all_of(info).filter(|_| has_links) {
+                    let group = self.group_at(name.id().slot());
+                    checks.push((group, self.reconcile_link(name, link).boxed()));
+                }
+            }
+            scan.run(checks).await;
         }
         scan.finish()
     }
@@ -339,12 +338,13 @@ impl AccountRouter {
     pub async fn reconcile_domains(&self, domains: Vec<Domain>, has_links: bool) -> Result<(), StoreError> {
         let mut scan = Scan::default();
         for domain in &domains {
-            self.scan_entries(domain, &mut scan).await?;
+            let outcome = self.scan_entries(domain, &mut scan).await;
+            scan.note(outcome)?;
         }
         // Readers ignore a stale link, so these can wait until all groups are available.
         if has_links && !scan.has_skipped() {
             for domain in &domains {
-                self.drop_stale_links(&domain.name).await?;
+                scan.note(self.drop_stale_links(&domain.name).await)?;
             }
         }
         scan.finish()

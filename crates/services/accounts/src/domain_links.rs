@@ -58,15 +58,20 @@ impl AccountRouter {
     /// If the group of a domain is unavailable.
     pub async fn reconcile_links_of(&self, info: &AccountInfo) -> Result<(), StoreError> {
         for (name, link) in Link::all_of(info).collect::<Vec<_>>() {
-            let before = u128::from_be_bytes(link.key().0).checked_sub(1);
-            let after = before.map(|key| LinkKey(key.to_be_bytes()));
-            let (domain, kind) = (&name, link.kind());
-            let page = self.at_leader(name.id().slot(), |node| async move {
-                node.domain_links(domain, kind, after, 1).await
-            });
-            if page.await?.first() != Some(&link) {
-                self.change_links(&name, vec![link], Vec::new()).await?;
-            }
+            self.reconcile_link(name, link).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn reconcile_link(&self, name: DomainName, link: Link) -> Result<(), StoreError> {
+        let before = u128::from_be_bytes(link.key().0).checked_sub(1);
+        let after = before.map(|key| LinkKey(key.to_be_bytes()));
+        let (domain, kind) = (&name, link.kind());
+        let page = self.at_leader(name.id().slot(), |node| async move {
+            node.domain_links(domain, kind, after, 1).await
+        });
+        if page.await?.first() != Some(&link) {
+            self.change_links(&name, vec![link], Vec::new()).await?;
         }
         Ok(())
     }

@@ -33,6 +33,17 @@ impl Scan {
         }
     }
 
+    /// Keeps the error of one domain for the end. It fails at once in an outage, for which each further domain would wait too.
+    pub(crate) fn note(&mut self, outcome: Result<(), StoreError>) -> Result<(), StoreError> {
+        match outcome {
+            Err(error) if !error.is_retryable() => {
+                self.first_error.get_or_insert(error);
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
     pub(crate) fn has_skipped(&self) -> bool {
         !self.unavailable.is_empty()
     }
@@ -78,5 +89,13 @@ mod tests {
             [100, CONCURRENT_CALLS_MAX / 4, 100, 100]
         );
         assert_eq!(scan.finish(), outcomes[1]);
+    }
+
+    #[test]
+    fn bad_domain_fails_the_scan_only_at_its_end() {
+        let mut scan = Scan::default();
+        assert_eq!(scan.note(Err(StoreError::Unauthorized)), Ok(()));
+        assert!(scan.note(Err(StoreError::unavailable("no leader"))).is_err());
+        assert_eq!(scan.finish(), Err(StoreError::Unauthorized));
     }
 }

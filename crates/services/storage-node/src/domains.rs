@@ -166,17 +166,21 @@ impl Node {
             tokio::time::sleep(FEATURE_LEVEL_PAUSE).await;
         }
         loop {
+            let mut wasted = Duration::ZERO;
             for group in self.store.replication().groups() {
                 if !self.store.replication().leads(group) {
                     continue;
                 }
                 for domain in self.store.local_domains(group).await.unwrap_or_default() {
+                    let began = tokio::time::Instant::now();
                     if let Err(error) = self.complete_lists_of(router, &domain).await {
+                        wasted += began.elapsed();
                         tracing::warn!(domain = %domain.name, %error, "failed to list a domain's accounts in order; will retry");
                     }
                 }
             }
-            tokio::time::sleep(MISSING_LISTS_PAUSE).await;
+            // Scans that keep failing take at most a tenth of the time.
+            tokio::time::sleep(MISSING_LISTS_PAUSE.max(wasted * 9)).await;
         }
     }
 
