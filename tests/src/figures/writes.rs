@@ -1,5 +1,6 @@
 //! What a delivery writes in small and large accounts, and the start of a node with a full log.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -11,10 +12,10 @@ use crate::{Imap, Server, ServerOptions, lmtp, mail, usage, wait};
 
 const MESSAGE_BYTES: usize = 55_000;
 /// Each gets one message between two snapshots, as on a node with many accounts.
-const ACCOUNTS: usize = 12;
-const ROUNDS: usize = 12;
-/// Longer than the engines wait before they write.
-const FLUSH_TIME: Duration = Duration::from_secs(7);
+const ACCOUNTS: usize = 64;
+const ROUNDS: usize = 4;
+/// Longer than the log keeps recent entries, and than the engines wait before they write.
+const FLUSH_TIME: Duration = Duration::from_secs(13);
 const SENDERS: usize = 8;
 
 /// The options of the benchmark.
@@ -69,13 +70,11 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
 }
 
 fn bytes_per_delivery(options: ServerOptions, messages: u64) -> std::io::Result<u64> {
-    // The message is compressed to three quarters.
-    let log_bytes = format!("\"{}KiB\"", ACCOUNTS * MESSAGE_BYTES * 3 / 4 / 1024);
-    let server = Server::start_with(options.set("storage", "groups", "1").set(
-        "storage",
-        "snapshot_log_bytes",
-        &log_bytes,
-    ));
+    // The bound of the log causes the snapshots, as on a real node. Large snapshots would postpone those of `snapshot_log_bytes`.
+    let options = options
+        .set("storage", "groups", "1")
+        .set("storage", "wal_bytes_max", "\"1MiB\"");
+    let server = Server::start_with(options);
     add_accounts(&server, ACCOUNTS);
     for number in 0..ACCOUNTS {
         let mut session = Imap::login_as(server.access(), &account(number));
@@ -94,15 +93,29 @@ fn bytes_per_delivery(options: ServerOptions, messages: u64) -> std::io::Result<
     let mut session = lmtp::Session::connect(server.access().lmtp)?;
     let mut written_after = |rounds| -> std::io::Result<u64> {
         for _ in 0..rounds {
+            let snapshots = snapshot_files(&server)?;
             (0..ACCOUNTS).try_for_each(|number| session.deliver(&account(number), &message))?;
-            // The snapshot ends meanwhile.
-            wait::pass(Duration::from_millis(500));
+            wait::pass(FLUSH_TIME);
+            if snapshot_files(&server)? == snapshots {
+                return Err(std::io::Error::other(
+                    "a round of deliveries has caused no snapshot",
+                ));
+            }
         }
-        wait::pass(FLUSH_TIME);
         Ok(usage::written_bytes(server.pid()))
     };
     let before = written_after(ROUNDS / 2)?;
     Ok((written_after(ROUNDS)? - before) / (ROUNDS * ACCOUNTS) as u64)
+}
+
+fn snapshot_files(server: &Server) -> std::io::Result<BTreeSet<PathBuf>> {
+    let mut files = BTreeSet::new();
+    for replica in std::fs::read_dir(server.data().join("snapshots"))? {
+        for file in std::fs::read_dir(replica?.path())? {
+            files.insert(file?.path());
+        }
+    }
+    Ok(files)
 }
 
 fn start_with_full_log(options: ServerOptions, report: Report<'_>) -> std::io::Result<()> {
