@@ -1,6 +1,7 @@
 """A customer administers a domain."""
 
 import csv
+import re
 
 import pytest
 from playwright.sync_api import expect
@@ -82,11 +83,15 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     expect(admin.main).not_to_contain_text(first)
     admin.page.go_back()
     admin.sees(first)
+    admin.page.get_by_label("Show").select_option("suspended")
+    admin.press("Filter")
+    expect(admin.main).to_contain_text(re.compile("has not been scanned yet|Later changes are missing"))
+    expect(admin.main).not_to_contain_text("No account matches")
 
     admin.tab("Remove mail")
     admin.press("Find message")
     admin.answer("Count", {"Message-ID": "<phishing@example.net>"})
-    admin.answer("Remove", about=f"101 messages from {domain}")
+    admin.answer("Remove mail", about=f"101 messages from {domain}")
     assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 1
     admin.press("Undo now")
     admin.answer("Undo")

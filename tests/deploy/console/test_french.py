@@ -32,7 +32,8 @@ def test_stolen_account_is_found_and_secured(desk: Visitor, server: Server) -> N
     wait_until(lambda: any("collector@" in file.read_text() for file in forwarded.glob("*.eml")), 60, "the forward")
     desk.find("luc@brasserie.example")
     desk.follow("luc.bernard")
-    desk.sees("Échec de connexion", "mot de passe incorrect", "203.0.113.66")
+    desk.sees("Échec de connexion", "mot de passe incorrect", "203.0.113.66", "Transféré vers", "collector@")
+    assert server.call("GET", f"/accounts/{luc}/history?kind=login")["items"]
     desk.press("Sécuriser le compte")
     desk.answer("Sécuriser le compte", about=luc)
     desk.take_code("Fermer")
@@ -49,7 +50,7 @@ def test_full_account_gets_space_and_deleted_mail_returns(desk: Visitor, server:
     desk.sees("Le compte est plein", "Kio")
     desk.follow("Voir ce qui prend de la place")
     desk.press("Corbeille")
-    desk.answer("Supprimer")
+    desk.answer("Retirer du courrier")
     desk.take_code("Fermer")
     server.deliver("ines.costa@studio.example")
     anne = "anne.martin@brasserie.example"

@@ -83,10 +83,10 @@ def test_trash_is_cleared_after_confirming_the_eviction(desk: Visitor, server: S
     desk.tab("Folders")
     desk.press("Trash")
     expect(desk.dialog).to_contain_text("At least 1 message of the oldest can then no longer be restored")
-    desk.answer("Remove")
+    desk.answer("Remove mail")
     assert server.messages(anna) == 1
     desk.dialog.get_by_label("Delete that permanently").check()
-    desk.answer("Remove")
+    desk.answer("Remove mail")
     assert server.messages(anna) == 0
 
 
@@ -109,7 +109,7 @@ def test_clutter_is_counted_removed_and_restored(desk: Visitor, server: Server, 
     for label in ("Trash", "Junk", "Marked as deleted", "Duplicates"):
         desk.press(label)
         assert server.messages(anna) == 5 - len(removals)
-        desk.answer("Remove", about=f"1 message from {anna}")
+        desk.answer("Remove mail", about=f"1 message from {anna}")
         removals.append(desk.take_code())
     desk.press("Undo a removal")
     desk.answer("Undo", {"Removal ID": removals[0]})

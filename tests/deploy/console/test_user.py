@@ -107,6 +107,7 @@ def test_user_locks_out_an_intruder(visitor: Visitor, server: Server, anna: str)
     spare = server.call("POST", f"/accounts/{anna}/app-passwords", {"name": "spare key"})["password"]
     server.imap(anna, spare).logout()
     visitor.log_in_user(anna)
+    visitor.sees("Forwarded to", "thief@example.net")
     visitor.task("Somebody is using my account")
     visitor.sees("thief@example.net", "spare key", "Thunderbird")
     visitor.press("Secure my account")
@@ -127,14 +128,18 @@ def test_forms_save_only_what_was_changed(visitor: Visitor, server: Server, doma
     visitor.log_in_user(anna)
     visitor.task("Forward my mail")
     visitor.press("Set forward")
-    server.call("PUT", f"/accounts/{anna}/forward", {"targets": [ben], "keep_copy": True})
+    server.call("PUT", f"/accounts/{anna}/forward", {"targets": [ben], "keep_copy": False})
     visitor.answer("Save", {"Forward to": cem})
-    assert server.call("GET", f"/accounts/{anna}/forward")["targets"] == [ben, cem]
+    assert server.call("GET", f"/accounts/{anna}/forward") == {"targets": [ben, cem], "keep_copy": True}
     visitor.task("Out of office")
     visitor.press("Edit reply")
     server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away until May."})
     visitor.answer("Save", {"Subject": "Absent"})
-    visitor.sees("Absent", "Away until May.")
+    visitor.sees("Absent", "Away until May.", "Replying")
+    for edge, year, state in (("end", 2020, "Ended"), ("start", 2099, "Not started")):
+        server.call("PUT", f"/accounts/{anna}/vacation", {"text": "Away.", edge: f"{year}-01-01T00:00:00Z"})
+        visitor.task("Out of office")
+        visitor.sees(state)
 
 
 def test_script_that_forwards_and_replies_is_shown(visitor: Visitor, server: Server, anna: str, tmp_path: Path) -> None:

@@ -115,6 +115,9 @@ fn settings_text(
          [console]\n\
          enabled = true\n\
          \n\
+         [autoconfig]\n\
+         host = \"localhost\"\n\
+         \n\
          [jmap]\n\
          https = [\"127.0.0.1:{jmap}\", \"[::1]:{jmap}\"]\n\
          \n\

@@ -1,5 +1,7 @@
 //! The customers of a new demo, with the tickets that a help desk gets: a stolen account, a full one, and deleted mail.
 
+use std::net::Ipv4Addr;
+
 use accounts::AccountRouter;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
@@ -8,7 +10,10 @@ use mailstore::command::{Command, Subject};
 use mailstore::flags::SystemFlag;
 use mailstore::forwarding::Forward;
 use mailstore::login::{AppPasswordName, Protocols};
-use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration, NodeAdmin, NodeSupport};
+use mailstore::ports::{
+    AccountSelector, Administration, Authentication, ChannelBinding, ForwardingAdministration, LoginRequest,
+    NodeAdmin, NodeSupport, SaslOutcome,
+};
 use mailstore::support::{Actor, Attribution, HistoryItem, HistoryKind, Party};
 use mailstore::undelete::{Deletion, SelfServicePolicy, UndeleteCommand};
 use mailstore::{AccountId, Rejection, StoreError};
@@ -22,8 +27,8 @@ const STOLEN: &str = "luc.bernard@brasserie.example";
 const TEAM: &str = "contact@brasserie.example";
 const FULL: &str = "ines.costa@studio.example";
 const SUSPENDED: &str = "intern@studio.example";
-/// From a range for documentation (RFC 5737).
-const THIEF: &str = "203.0.113.66";
+/// From a range that is reserved for documentation.
+const THIEF: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 66);
 const GUESSES: usize = 12;
 
 /// Where the story plays. All of its accounts get the demo's password.
@@ -86,7 +91,7 @@ impl Stage<'_> {
             .await?;
         let thief = Actor {
             protocol: "api".to_owned(),
-            address: THIEF.to_owned(),
+            address: THIEF.to_string(),
             ..Actor::default()
         };
         let guess = HistoryItem {
@@ -98,6 +103,7 @@ impl Stage<'_> {
                 .record_failed_login(account, guess.clone().with_detail("wrong password"))
                 .await?;
         }
+        self.log_in_as_thief().await?;
         let by = Attribution {
             actor: Some(Actor {
                 party: Party::Owner.into(),
@@ -114,6 +120,30 @@ impl Stage<'_> {
         unless_refused(router.forward_set(&account, forward).await)?;
         let name = AppPasswordName::parse("Mail sync").expect("invariant: a short name");
         unless_refused(router.app_password_add(&account, name, Protocols::ALL).await)
+    }
+
+    async fn log_in_as_thief(&self) -> Result<(), StoreError> {
+        let request = LoginRequest {
+            user: STOLEN.to_owned(),
+            mechanism: "PLAIN".to_owned(),
+            protocol: "imap",
+            peer: THIEF.into(),
+            peer_is_shared: false,
+            secure: true,
+            binding: ChannelBinding::default(),
+            proxy: "demo".into(),
+            certificate: None,
+            handoff_token: None,
+            supports_passthrough: false,
+            default_backend: None,
+            program: None,
+        };
+        let mut exchange = self.router.begin_login(request).await?;
+        let credentials = format!("\0{STOLEN}\0{}", self.password);
+        if let SaslOutcome::Success { login, .. } = exchange.respond(credentials.into()).await? {
+            self.router.logout(&login.caller()).await;
+        }
+        Ok(())
     }
 
     /// Most of the quota is in Trash.

@@ -31,7 +31,7 @@ function accountWarnings(account) {
 }
 
 /** @param {Account} account */
-function summaryCard(account) {
+async function summaryCard(account) {
   const { usage, quota } = account;
   const edit = () =>
     editQuota(t`Quota of ${account.address}`, quota, t`Leave a field empty for no limit.`, (change) =>
@@ -44,6 +44,7 @@ function summaryCard(account) {
       [t`Storage`]: gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
       [t`Messages`]: gauge(usage.messages, quota.messages, formatCount),
       [t`Aliases`]: account.aliases.join(", "),
+      [t`Forwarded to`]: await forwardTargets(account),
       [t`Last login`]: day(account.last_login),
       [t`Logins from`]: account.networks.join(", ") || t`Any network`,
       [t`Password`]: account.from_source && t`Held by the site's directory; change it there`,
@@ -53,8 +54,8 @@ function summaryCard(account) {
 }
 
 /** @param {Account} account */
-function overviewTab(account) {
-  return loaded(box("columns", summaryCard(account), protocolsCard(account)), may("support") && loginsCard(account));
+async function overviewTab(account) {
+  return loaded(box("columns", await summaryCard(account), protocolsCard(account)), may("support") && loginsCard(account));
 }
 
 /** @param {Account} account */
@@ -75,6 +76,7 @@ async function foldersTab(account) {
     card(
       t`Folders`,
       total,
+      isOwner() && hint(t`To make room, delete large messages in your mail program, and then empty its trash.`),
       list,
       hasHidden && hint(t`Many programs hide mail that is marked as deleted, but it counts against the quota.`),
     ),

@@ -51,7 +51,11 @@ class Problem extends Error {
     // The API names the JSON field, which people do not see.
     const [, entry] = detail.match(/^`\w+\[(\d+)\]`/) ?? [];
     const english = detail.replace(/^`\w+(\[\d+\])?` is/, "that is");
-    const cause = serverText(english) ?? t`the server has refused this (${english})`;
+    // Groups and nodes mean nothing to a user.
+    const cause =
+      code === "unavailable" && isOwner()
+        ? t`Your account cannot be reached right now`
+        : (serverText(english) ?? t`the server has refused this (${english})`);
     super(`${capitalised(cause).replace(/\.$/, "")}. ${REMEDIES[code] ?? ""}`.trim());
     /** The position of the faulty value in a list. */
     this.entry = entry === undefined ? null : Number(entry);

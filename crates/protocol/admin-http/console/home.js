@@ -45,7 +45,7 @@ function figures({ cluster, totals }) {
   return box(
     "tiles",
     tile(t`Accounts`, orUnknown(totals?.accounts, formatCount), totals && t`in ${counted(totals.domains, t`domain|domains`)}`),
-    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), t`in one copy`),
+    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), t`without counting replicas`),
     tile(t`Outgoing queue`, orUnknown(cluster.queued_mail, formatCount), t`messages waiting`),
     backup
       ? tile(t`Last backup`, orUnknown(backup.age_seconds, formatAge), backup.failing && badge("problem", t`Failing`))
@@ -101,6 +101,7 @@ async function homeScreen() {
   return [
     titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
     ...verdict(cluster),
+    hint(rich`Checked at ${moment(new Date().toISOString())}.`),
     figures(site),
     card(t`Storage nodes`, hint(size), nodes),
     changesCard(cluster),

@@ -23,8 +23,11 @@ function renameAccount(account) {
     fields: field(t`New address`, "address", { value: account.address }),
     verb: t`Rename`,
     isDestructive: true,
-    action: ({ address }) =>
-      call("POST", accountPath(account, "rename"), { address: inDomain(address, domainOf(account.address)) }),
+    action: async ({ address }) => {
+      await call("POST", accountPath(account, "rename"), { address: inDomain(address, domainOf(account.address)) });
+      // A link may have named the account by its old address.
+      setLocation(accountPath(account, route().tab));
+    },
     done: t`Renamed the account.`,
   });
 }

@@ -6,8 +6,9 @@ const ORDERS = {
   dormant: t`Dormant for 90 days`,
   suspended: t`Suspended accounts`,
 };
-/** A summary that is older than this comes from the daily scan. */
-const FRESH_SECONDS_MAX = 60;
+/** A larger domain has its totals and ranked lists from the daily scan, and those end after `RANKED_MAX` accounts. */
+const SMALL_DOMAIN_MAX = 100;
+const RANKED_MAX = 1000;
 const EXPORT_PAGE_ITEMS = "1000";
 
 /** A spreadsheet runs a cell that begins like a formula, even in quotes. @param {string | number | null} value */
@@ -55,11 +56,17 @@ function getSummary(domain) {
   return unlessPending(get(pathOf("domains", domain, "summary")));
 }
 
-/** @param {Summary?} summary */
-function summaryAge(summary) {
-  if (!summary) return hint(t`This domain has not been scanned yet. That usually takes up to ten minutes.`);
-  const seconds = (Date.now() - Date.parse(summary.time)) / 1000;
-  return seconds > FRESH_SECONDS_MAX && hint(t`From the daily scan, ${formatAge(seconds)}.`);
+/** @param {Summary?} summary @param {number} accounts */
+function summaryAge(summary, accounts) {
+  if (!summary)
+    return hint(t`This domain has not been scanned yet. That takes about ten minutes, and waits until an upgrade is finalized.`);
+  const seconds = Math.max(0, Date.now() - Date.parse(summary.time)) / 1000;
+  return accounts > SMALL_DOMAIN_MAX && hint(t`From the daily scan, ${formatAge(seconds)}. Later changes are missing.`);
+}
+
+/** Returns whether a ranked list leaves accounts out. @param {Summary} summary @param {string} order */
+function isCutShort(summary, order) {
+  return ({ dormant: summary.dormant, suspended: summary.suspended }[order] ?? summary.accounts) > RANKED_MAX;
 }
 
 /** @param {Account} account */
@@ -104,23 +111,31 @@ async function accountsTab({ name, accounts }) {
   /** @type {Page<Account>?} */
   const page = ordered ?? (isWhole ? await getPage(path) : null);
   const filter = filterForm(filterField(t`Address begins with`, "prefix"), choice(t`Show`, "order", ORDERS, selected.order));
+  const summary = isRanked ? await getSummary(name) : null;
+  const isCut = summary !== null && isCutShort(summary, selected.order);
+  const file = [name, selected.order, isCut && `first-${RANKED_MAX}`, summary?.time.slice(0, 10)].filter(Boolean).join("-");
+  const ifEmpty = isRanked && accounts > SMALL_DOMAIN_MAX ? t`The last scan found no such account.` : t`No account matches.`;
   const actions = [
-    Boolean(page?.items.length) && exportButton(`${name}-${selected.order}`, path, ordered ? selected : {}, accountRecord),
+    Boolean(page?.items.length) && exportButton(file, path, ordered ? selected : {}, accountRecord),
     may("provision") && button(t`Add account`, () => addAccount(name), "primary"),
   ];
   return card(
     t`Accounts`,
     actions,
     accounts > 0 && filter,
-    !ordered && !isRanked && notice("", t`The accounts are still being sorted. To find one, enter its whole address above.`),
-    isRanked && summaryAge(await getSummary(name)),
-    isRanked && accounts > 1000 && hint(t`The list ends after 1,000 accounts.`),
-    page && [table(page.items, isWhole ? t`There are no accounts yet.` : t`No account matches.`, accountCells), pager(page)],
+    !ordered &&
+      !isRanked &&
+      notice("", t`The accounts get sorted once the upgrade is finalized. To find one, enter its whole address above.`),
+    isRanked && summaryAge(summary, accounts),
+    isCut && hint(t`The list ends after 1,000 accounts.`),
+    selected.order === "dormant" &&
+      hint(t`Only the owner's logins count. An account may still forward mail, share folders or be read by a master user.`),
+    page && [table(page.items, isWhole ? t`There are no accounts yet.` : ifEmpty, accountCells), pager(page)],
   );
 }
 
 /** @param {Domain} domain */
-async function summaryTiles({ name }) {
+async function summaryTiles({ name, accounts }) {
   const summary = await getSummary(name);
   const ranked = (/** @type {number} */ count, /** @type {string} */ order) =>
     link(withQuery(pathOf("domains", name, "accounts"), { order }), formatCount(count));
@@ -133,7 +148,7 @@ async function summaryTiles({ name }) {
       tile(t`Dormant`, ranked(summary.dormant, "dormant"), t`no login for 90 days`),
       tile(t`Suspended accounts`, ranked(summary.suspended, "suspended"), null),
     );
-  return box("stack", tiles, summaryAge(summary));
+  return box("stack", tiles, summaryAge(summary, accounts));
 }
 
 /** Sorts a list that the server gives in no order, if it fits on one page. @template T @param {Page<T>} page @param {(item: T) => string} nameOf */

@@ -6,8 +6,8 @@ const FAILURES_SHOWN_MAX = 20;
 const MATCHES_SHOWN_MAX = 50;
 /** What a help desk may clear. */
 const CLUTTER = [
-  { label: t`Trash`, phrase: t`in Trash`, selection: { mailbox: "\\Trash" } },
-  { label: t`Junk`, phrase: t`in Junk`, selection: { mailbox: "\\Junk" } },
+  { label: t`Trash`, phrase: t`in Trash (without its subfolders)`, selection: { mailbox: "\\Trash" } },
+  { label: t`Junk`, phrase: t`in Junk (without its subfolders)`, selection: { mailbox: "\\Junk" } },
   { label: t`Marked as deleted`, phrase: t`marked as deleted`, selection: { marked_deleted: true } },
   { label: t`Duplicates`, phrase: t`with an older copy in the same folder`, selection: { duplicates: true } },
 ];
@@ -98,7 +98,8 @@ function failureList({ failures }) {
 async function countMail(scope, selection, phrase, progress) {
   const found = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, evict: scope.isAccount }), progress);
   if (found.messages || found.withheld) confirmRemoval(scope, selection, phrase, found);
-  else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`), failureList(found));
+  else if (found.failures.length) tell(t`The search is incomplete`, failureList(found));
+  else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`));
 }
 
 /** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
@@ -118,7 +119,7 @@ function confirmRemoval(scope, selection, phrase, found) {
       field(t`Removal ID`, "id", name, t`An undo needs it. Letters, digits and . - _`),
       progress,
     ],
-    verb: t`Remove`,
+    verb: t`Remove mail`,
     isDestructive: true,
     action: async ({ id, evict }) => {
       const bodyAfter = (/** @type {Totals} */ sum) => ({

@@ -36,9 +36,11 @@ function getVisible(path) {
 async function accountsBeginning(domain, prefix) {
   const path = pathOf("domains", domain, "accounts");
   /** @type {Page<Account>?} */
-  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX) })).catch((error) =>
-    error.status === 404 ? { items: [], next: null } : Promise.reject(error),
-  );
+  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX) })).catch((error) => {
+    // The matches in other domains are still worth showing.
+    if (error.code === "unavailable") return null;
+    return error.status === 404 ? { items: [], next: null } : Promise.reject(error);
+  });
   const more = page?.next && paragraph(link(withQuery(path, { prefix }), t`More in ${domain}`));
   return { accounts: page?.items ?? [], note: page ? more : hint(t`In ${domain}, only whole addresses can be found for now.`) };
 }
@@ -89,14 +91,16 @@ async function nameScreen(text) {
   const exact = held.flatMap((one) => one?.address ?? []);
   if (isAll && exact.length === 1 && accounts.every(({ address }) => address === exact[0])) return addressScreen(exact[0]);
   const others = exact.filter((address) => !accounts.some((listed) => listed.address === address));
-  const isEmpty = !accounts.length && !others.length && !domains.length;
+  const isEmpty = !accounts.length && !others.length && !domains.length && lists.every(({ note }) => !note);
   const results = [
     table(accounts, "", accountCells),
     ...lists.map(({ note }) => note),
     table(others, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
     table(domains, "", (one) => ({ [t`Domain`]: link(pathOf("domains", one), one) })),
     !isAll && hint(t`There are too many domains to search them all. Add one, as in ${`${name}@example.org`}.`),
-    isAll && isEmpty && hint(t`Nobody in your domains has a name that begins like this. Check the spelling.`),
+    isAll &&
+      isEmpty &&
+      hint(t`No account begins like this. Check the spelling and the accents. An alias or team needs its whole name.`),
   ];
   return [breadcrumbs(), heading(text), element("section", {}, results)];
 }

@@ -51,6 +51,11 @@ async function runningScripts(account) {
   return items.filter(({ kind }) => ["active_script", "imapsieve_script"].includes(kind));
 }
 
+/** A thief's forward must show on the account's first screen. @param {Account} account */
+async function forwardTargets(account) {
+  return allTargets(await get(accountPath(account, "forward"))).join(", ");
+}
+
 /** @param {Account} account @param {Forward} forward */
 function editForward(account, forward) {
   const old = allTargets(forward);
@@ -68,7 +73,7 @@ function editForward(account, forward) {
       const change = {
         add: addressesExcept(wanted, old),
         remove: addressesExcept(old, wanted),
-        keep_copy: Boolean(keep) === keptCopy ? undefined : Boolean(keep),
+        keep_copy: old.length && Boolean(keep) === keptCopy ? undefined : Boolean(keep),
       };
       return call("PATCH", accountPath(account, "forward"), change).catch((error) => {
         const faulty = change.add[error.entry];
@@ -131,6 +136,12 @@ function editVacation(account, vacation) {
   });
 }
 
+/** @param {Vacation} vacation */
+function vacationState({ start, end }) {
+  if (end && Date.parse(end) <= Date.now()) return badge("warning", t`Ended`);
+  return start && Date.parse(start) > Date.now() ? badge("warning", t`Not started`) : badge("ok", t`Replying`);
+}
+
 /** @param {Account} account @param {InventoryItem[]?} scripts */
 async function vacationCard(account, scripts) {
   const path = accountPath(account, "vacation");
@@ -152,11 +163,13 @@ async function vacationCard(account, scripts) {
     t`Out-of-office reply`,
     edit && [edit, button(t`Remove reply`, remove, "problem")],
     facts({
+      [t`State`]: vacationState(vacation),
       [t`Subject`]: subject,
       [t`Text`]: box("lines", text),
       [t`Start`]: start && moment(start),
       [t`End`]: end ? moment(end) : t`When it is removed`,
     }),
+    scriptNotices(scripts, replyingEffect),
   );
 }
 

@@ -52,16 +52,17 @@ async function deletedList(account) {
         rowButton(t`Restore`, name, () => restoreMail(account, { ...filter, mailbox: name }, t`the folder ${name}`)),
     })),
     table(latest, "", ({ uid, mailbox, deleted, size_bytes, sender, subject }) => ({
+      [t`Message`]: [subject, aside(sender)],
       [t`Deleted from`]: mailbox ?? t`An unknown folder`,
       [t`Deleted`]: moment(deleted),
-      [t`Message`]: [subject, aside(sender)],
       [t`Size`]: formatSize(size_bytes),
       [ACTION]:
         uid !== null &&
         mayOrOwns("support") &&
         rowButton(t`Restore`, subject || t`message ${uid}`, () => restoreMail(account, { uid }, counted(1, t`message|messages`))),
     })),
-    found.messages > latest.length && hint(t`These are the latest ${latest.length}.`),
+    found.messages > latest.length &&
+      hint(t`These are the latest ${latest.length}. To see others, choose a folder or an earlier period.`),
   ];
 }
 

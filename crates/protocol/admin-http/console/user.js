@@ -3,6 +3,7 @@
 /** @type {Record<string, {title: string, summary: string, view: (account: Account) => Promise<Content> | Content}>} */
 const TASKS = {
   password: { title: t`Change my password`, summary: t`Choose a new password for this address.`, view: passwordTask },
+  security: { title: t`Somebody is using my account`, summary: t`See who has logged in, and lock them out.`, view: securityTask },
   "out-of-office": {
     title: t`Out of office`,
     summary: t`Answer automatically while you are away.`,
@@ -15,7 +16,6 @@ const TASKS = {
   },
   devices: { title: t`Set up a device`, summary: t`Read your mail on a phone or computer.`, view: deviceTask },
   "deleted-mail": { title: t`Get back deleted mail`, summary: t`Restore messages and folders.`, view: deletedTab },
-  security: { title: t`Somebody is using my account`, summary: t`See who has logged in, and lock them out.`, view: securityTask },
   folders: { title: t`What takes the space?`, summary: t`See the size of each folder.`, view: foldersTab },
   history: { title: t`Where did my mail go?`, summary: t`See what arrived, was moved or was deleted.`, view: historyTab },
 };
@@ -128,7 +128,7 @@ async function securityTask(account) {
 }
 
 /** @param {Account} account */
-function tasksScreen(account) {
+async function tasksScreen(account) {
   const { usage, quota } = account;
   const tasks = Object.entries(TASKS).map(([name, { title, summary }]) =>
     element("a", { href: `#/me/${name}` }, element("strong", {}, title), aside(summary)),
@@ -138,6 +138,7 @@ function tasksScreen(account) {
     facts({
       [t`Storage`]: gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
       [t`Your other addresses`]: account.aliases.join(", "),
+      [t`Forwarded to`]: await forwardTargets(account),
     }),
     ...accountWarnings(account),
     element("nav", { class: "tasks", "aria-label": t`Tasks` }, tasks),
