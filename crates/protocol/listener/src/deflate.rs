@@ -112,8 +112,9 @@ impl DeflateStream {
                 .compress_vec(rest, &mut self.pending, flush)
                 .map_err(io::Error::other)?;
             let read = difference(deflate.total_in(), before);
-            // Spare output capacity means that the compressor has no more output.
-            if read == input.len() && self.pending.len() < self.pending.capacity() {
+            // A call that finishes sending an earlier block leaves spare capacity, but has not flushed yet.
+            let is_flushed = flush == FlushCompress::None || self.pending.ends_with(&FLUSH_END.to_be_bytes());
+            if read == input.len() && is_flushed && self.pending.len() < self.pending.capacity() {
                 return Ok(read);
             }
         }
@@ -243,6 +244,32 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
+
+    /// At some of these lengths, a full block ends during the flush.
+    #[tokio::test(start_paused = true)]
+    async fn flush_sends_a_response_of_any_length_whole() {
+        let words = (0..5000_u64).map(|number| {
+            format!(
+                "{:016x}",
+                (number + 1).wrapping_pow(9).swap_bytes() % 0xfedc_ba98_7654_3211
+            )
+        });
+        let text = String::from_iter(words).into_bytes();
+        for length in (1..text.len()).step_by(1500) {
+            let (mut client, server) = tokio::io::duplex(text.len());
+            let mut stream = DeflateStream::new(Box::new(server), Vec::new());
+            stream.write_all(&text[..length]).await.unwrap();
+            stream.flush().await.unwrap();
+            drop(stream);
+            let mut packet = Vec::new();
+            client.read_to_end(&mut packet).await.unwrap();
+            let mut inflated = Vec::with_capacity(text.len());
+            Decompress::new(false)
+                .decompress_vec(&packet, &mut inflated, FlushDecompress::Sync)
+                .unwrap();
+            assert!(inflated == text[..length], "{} of {length} bytes", inflated.len());
+        }
+    }
 
     /// RFC 8437 §4.1, including when the last command ends exactly at the end of the buffer.
     #[tokio::test(start_paused = true)]
