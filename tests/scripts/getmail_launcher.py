@@ -1,7 +1,7 @@
 """Runs Debian's getmail without the race in its local delivery.
 
 getmail forks to write each message, then waits for SIGCHLD. If the child exits first, it misses the signal and hangs
-for a minute. Its IMAP code is unchanged.
+for a minute. Its protocol code is unchanged.
 """
 
 import os

@@ -5,7 +5,7 @@ use std::path::Path;
 use cluster_tests::server::Access;
 use cluster_tests::services::Services;
 use cluster_tests::stand_in::Target;
-use cluster_tests::{Imap, Program, Scratch};
+use cluster_tests::{Imap, Program, Scratch, binary};
 
 use crate::retrieval::{append_to_inbox, taken};
 use crate::script;
@@ -22,7 +22,8 @@ pub fn fetches_mail(access: &Access, services: Services) {
     let file = scratch.join("taken");
     let getmail = |option: &str| {
         let _rules = scratch.file("getmailrc", rules(access, services, &file, option));
-        Program::new("getmail")
+        Program::new("/usr/bin/python3")
+            .arguments([binary::repository().join("tests/scripts/getmail_launcher.py")])
             .home(scratch.path())
             .arguments(["--getmaildir".as_ref(), scratch.path()])
             .succeed();
