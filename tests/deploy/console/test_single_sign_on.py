@@ -2,7 +2,6 @@
 
 import base64
 import hashlib
-import re
 import time
 from pathlib import Path
 from urllib.parse import parse_qs, urlencode, urlsplit
@@ -10,7 +9,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 import pytest
 import requests
 from monitoring.demo import wait_until
-from playwright.sync_api import Route, expect
+from playwright.sync_api import expect
 
 from .server import Server, running
 from .visitor import Visitor
@@ -66,11 +65,10 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
 
 
 def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, server: Server, anna: str) -> None:
-    def without_endpoints(route: Route) -> None:
-        response = route.fetch()
-        route.fulfill(response=response, body=re.sub(r'(?<=Endpoint":)"[^"]*"', "null", response.text()))
-
-    visitor.page.route(f"{server.origin}/console", without_endpoints)
+    # Chromium would not let a page from an intercepted response reach loopback.
+    visitor.page.add_init_script(
+        "const parse = JSON.parse; JSON.parse = (text) => parse(text, (key, old) => /Endpoint$/.test(key) ? null : old)"
+    )
     visitor.open("/me")
     sign_on(visitor, anna)
     visitor.sees(anna)
