@@ -53,6 +53,7 @@ declared = {f"{method.upper()} {path}" for path in paths for method in paths[pat
 # These need a password, an open session, an alias or a removal; other tests cover them.
 unreachable = {
     "POST /v1/me/password",
+    "POST /v1/me/secure",
     "POST /v1/accounts/{account}/mail/undo",
     "POST /v1/domains/{domain}/mail/undo",
     "DELETE /v1/accounts/{account}/sessions/{session}",

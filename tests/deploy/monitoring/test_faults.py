@@ -107,8 +107,9 @@ def test_repeated_pauses_fire_election_storm(running: Trial) -> None:
 
 
 def test_expiring_certificate_and_version_skew_fire(running: Trial) -> None:
-    [proxy, _] = running.watched.prometheus.wait_for_alert("CertificateExpires", FIRE_SECONDS)
-    assert proxy["labels"]["use"] == "mail"
+    alerts = running.watched.prometheus.wait_for_alert("CertificateExpires", FIRE_SECONDS)
+    # Both proxies have that certificate, and the storage nodes serve the console with it.
+    assert [alert["labels"]["use"] for alert in alerts] == ["mail"] * 5
     running.watched.prometheus.wait_for_alert("VersionSkew", FIRE_SECONDS)
 
 

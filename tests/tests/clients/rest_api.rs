@@ -41,6 +41,7 @@ impl Site {
     fn with_api(&self, options: ServerOptions, rate: &str) -> ServerOptions {
         self.common(options)
             .set("listen", "api", &format!("[\"{}\"]", self.api))
+            .set("console", "enabled", "true")
             .set("limits", "api_requests_per_second_max", rate)
     }
 

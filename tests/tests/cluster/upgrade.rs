@@ -6,8 +6,11 @@ mod two_sites;
 use std::path::Path;
 
 use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::placement::is_done;
 use cluster_tests::steady::SteadyLoad;
-use cluster_tests::{Imap, Server, ServerOptions, binary, bulk, mail, wait, watch};
+use cluster_tests::{Imap, Program, Server, ServerOptions, binary, bulk, mail, wait, watch};
+
+use super::slots::group_field;
 
 /// The marker that `tests/next` writes into log entries once the feature level is raised.
 const MARK: &[u8] = b"written by facteur-next";
@@ -129,21 +132,24 @@ fn groups_of_the_earlier_version_split_after_the_upgrade() {
     replace_nodes(&mut cluster, &load, binary::next());
     replace_proxies(&mut cluster, &load, binary::next());
     administer(&cluster, &["cluster", "finalize-upgrade"]);
-    let groups = |cluster: &Cluster| {
-        let status = cluster.nodes[0].admin_json(&["cluster", "status"]);
-        status["groups"].as_array().expect("groups").len()
-    };
-    let before = groups(&cluster);
+    let new_slots = |cluster: &Cluster| group_field(&cluster.nodes[0], 3, "slots");
+    assert_eq!(new_slots(&cluster), None);
+    // The earlier version's commands read the settings file too, and do not know the limit.
     for node in &mut cluster.nodes {
-        node.reconfigure(|options| options.set("cluster", "group_bytes_max", "\"1MiB\""));
+        node.reconfigure(|options| {
+            options
+                .set("cluster", "rebalance", "true")
+                .variable("FACTEUR_CLUSTER__GROUP_BYTES_MAX", "1MiB")
+        });
     }
     replace_nodes(&mut cluster, &load, binary::next());
-    wait::until("a split", || (groups(&cluster) > before).then_some(()));
+    wait::until("a split", || new_slots(&cluster).filter(|slots| *slots != 0));
     load.end();
     wait::until("the end of the splits", || {
-        cluster.nodes[0].admin_json(&["layout", "plan"])["splits"][0]
-            .is_null()
-            .then_some(())
+        let plan = Program::new(binary::next())
+            .arguments(["--config".as_ref(), cluster.nodes[0].config_path().as_os_str()])
+            .arguments(["layout", "plan", "--output", "json"]);
+        is_done(&serde_json::from_str(&plan.run().text()).ok()?).then_some(())
     });
     for user in &users {
         let stored = Imap::login_as(cluster.access(), user).dump("INBOX").into_iter();

@@ -304,8 +304,14 @@ fn following_the_doctor_ends_each_problem() {
     for case in CASES {
         await_health(&site.cluster.nodes[0]);
         (case.provoke)(&mut site);
-        let problem = await_problem(&site.cluster.nodes[0], case.check, case.problem);
-        assert!(problem["advice"].to_string().contains(case.advice), "{problem}");
+        // While the others elect leaders, the advice for a lost node is more cautious.
+        let problem = wait::until(case.advice, || {
+            let problem = await_problem(&site.cluster.nodes[0], case.check, case.problem);
+            problem["advice"]
+                .to_string()
+                .contains(case.advice)
+                .then_some(problem)
+        });
         (case.before)(&mut site);
         site.run(&problem);
         (case.after)(&mut site);
