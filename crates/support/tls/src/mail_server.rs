@@ -239,19 +239,22 @@ impl Snapshot {
     /// rustls ranks P-384 above X25519 and P-256, whichever key share the client has sent. That would cost most clients a second
     /// round trip (RFC 8446 §4.1.4), and the server a much slower key exchange.
     fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
-        let curves = [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1];
+        let groups = hello.named_groups().unwrap_or_default();
+        let has_fast = groups.contains(&NamedGroup::X25519) || groups.contains(&NamedGroup::secp256r1);
         // A client sends the key share of its first choice, so one that prefers P-384 is not asked to retry either.
-        let first = hello
-            .named_groups()
-            .unwrap_or_default()
-            .iter()
-            .find(|group| curves.contains(group));
-        Arc::clone(if first.is_some_and(|group| *group != NamedGroup::secp384r1) {
+        let first = groups.iter().find(|group| !is_grease(**group));
+        Arc::clone(if has_fast && first != Some(&NamedGroup::secp384r1) {
             &self.fast_config
         } else {
             &self.config
         })
     }
+}
+
+/// Returns whether a group is one of the meaningless values with which clients check that servers ignore unknown ones.
+fn is_grease(group: NamedGroup) -> bool {
+    let [high, low] = u16::from(group).to_be_bytes();
+    high == low && low & 0x0f == 0x0a
 }
 
 fn server_config(

@@ -297,9 +297,9 @@ fn unusable_files_yield_specific_errors() {
 
 /// RFC 8446 §4.1.4. This client sends the key share of a post-quantum group, or else of its first group.
 #[tokio::test]
-async fn first_key_share_is_accepted() {
-    use rustls::HandshakeKind::Full;
-    use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
+async fn first_key_share_is_accepted_or_else_a_fast_one_requested() {
+    use rustls::HandshakeKind::{Full, FullWithHelloRetryRequest};
+    use rustls::crypto::aws_lc_rs::kx_group::{MLKEM768, SECP256R1, SECP384R1, X25519, X25519MLKEM768};
     use rustls::crypto::{CryptoProvider, aws_lc_rs};
     use rustls::pki_types::CertificateDer;
     use rustls::pki_types::pem::PemObject;
@@ -313,7 +313,12 @@ async fn first_key_share_is_accepted() {
         (vec![SECP384R1], SECP384R1),
         (vec![X25519MLKEM768, X25519, SECP384R1], X25519MLKEM768),
         (vec![X25519, SECP384R1, X25519MLKEM768], X25519MLKEM768),
+        // The server lacks the first group of these, as it lacks X448.
+        (vec![MLKEM768, SECP384R1, X25519], X25519),
+        (vec![MLKEM768, SECP384R1, SECP256R1], SECP256R1),
     ] {
+        let retries = kx_groups[0].name() == MLKEM768.name();
+        let kind = if retries { FullWithHelloRetryRequest } else { Full };
         let provider = CryptoProvider {
             kx_groups,
             ..aws_lc_rs::default_provider()
@@ -334,6 +339,6 @@ async fn first_key_share_is_accepted() {
             connection.negotiated_key_exchange_group().unwrap().name(),
             chosen.name()
         );
-        assert_eq!(connection.handshake_kind(), Some(Full), "{chosen:?}");
+        assert_eq!(connection.handshake_kind(), Some(kind), "{chosen:?}");
     }
 }
