@@ -85,8 +85,10 @@ pub struct Attempts {
     pub(crate) is_light: bool,
     /// Whether the node lets the call wait while it is busy.
     pub(crate) is_delivery: bool,
-    /// Set if no person waits for the call.
+    /// Set if the call waits at its group's gate.
     pub(crate) subscription: Option<Subscription>,
+    /// Set if no person waits for the call.
+    is_unattended: bool,
     /// Counts the call if its retries take long or fail.
     waits: WaitLog,
     is_long: bool,
@@ -105,6 +107,7 @@ impl Attempts {
             is_light: false,
             is_delivery: false,
             subscription: None,
+            is_unattended: false,
             waits,
             is_long: false,
         }
@@ -118,12 +121,20 @@ impl Attempts {
         }
     }
 
-    /// Makes these the attempts of a subscription, whose waits nobody counts.
+    /// Makes these the attempts of a call for which no person waits, so that its waits are not counted.
+    pub(crate) fn unattended(self) -> Self {
+        Self {
+            is_unattended: true,
+            waits: WaitLog::default(),
+            ..self
+        }
+    }
+
+    /// Makes these the attempts of a subscription.
     pub(crate) fn of_subscription(self, kind: Subscription) -> Self {
         Self {
             subscription: Some(kind),
-            waits: WaitLog::default(),
-            ..self
+            ..self.unattended()
         }
     }
 
@@ -133,19 +144,13 @@ impl Attempts {
         Self {
             is_delivery: true,
             overtime: self.retry_policy.total * 5 / 6,
-            waits: WaitLog::default(),
-            ..self
+            ..self.unattended()
         }
     }
 
     /// Returns the log for this call's waits at a node: the node's own, if a person waits.
     pub(crate) fn log_at(&self, of_node: &WaitLog) -> WaitLog {
-        if self.subscription.is_some() || self.is_delivery {
-            &self.waits
-        } else {
-            of_node
-        }
-        .clone()
+        if self.is_unattended { &self.waits } else { of_node }.clone()
     }
 
     pub(crate) fn in_lane(self, work: Work, account: AccountId) -> Self {

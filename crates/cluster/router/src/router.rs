@@ -62,6 +62,8 @@ pub struct Router {
     inner: Arc<Inner>,
     /// The topology, which holds the API tokens.
     pub(crate) topology: Option<Arc<TopologyAccess>>,
+    /// Set if no person waits for the calls through this handle.
+    is_unattended: bool,
 }
 
 /// The storage nodes, named as in the layout.
@@ -145,6 +147,7 @@ impl Router {
         Self {
             inner: Arc::new(inner),
             topology: None,
+            is_unattended: false,
         }
     }
 
@@ -250,6 +253,15 @@ impl Router {
             inner.backends.delivery = Some(delivery);
         }
         self
+    }
+
+    /// Returns a handle for calls that no person waits for, such as an MTA's. Their waits are not counted.
+    #[must_use]
+    pub fn unattended(self) -> Self {
+        Self {
+            is_unattended: true,
+            ..self
+        }
     }
 
     /// Returns the number of running and queued storage requests, and the total rejected.
@@ -433,6 +445,7 @@ impl Router {
     /// Returns the log for the waits of such a request.
     pub(crate) fn waits_for(&self, name: &str) -> WaitLog {
         self.limiter(name)
+            .filter(|_| !self.is_unattended)
             .map(|limiter| limiter.waits.clone())
             .unwrap_or_default()
     }

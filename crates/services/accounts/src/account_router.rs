@@ -83,6 +83,11 @@ impl AccountRouter {
         }
     }
 
+    /// Returns one for incoming mail, which an MTA keeps in its queue while no person waits.
+    pub(crate) fn for_mta(&self) -> Self {
+        self.clone().map_router(Router::unattended)
+    }
+
     /// Returns one that makes administrative calls on behalf of this agent.
     #[must_use]
     pub fn acting_for(&self, agent: Agent) -> Self {

@@ -11,11 +11,12 @@ use crate::recipients::Purpose;
 #[async_trait]
 impl Delivery for AccountRouter {
     async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
-        Box::pin(self.resolve_recipient(address, Purpose::Delivery(size))).await
+        Box::pin(self.for_mta().resolve_recipient(address, Purpose::Delivery(size))).await
     }
 
     async fn record_refusal(&self, account: AccountId, sender: &str, reason: &str) {
-        let recorded = self.at_leader(account, |node| async move {
+        let router = self.for_mta();
+        let recorded = router.at_leader(account, |node| async move {
             node.record_refusal(account, sender.to_owned(), reason.to_owned())
                 .await
         });
@@ -29,7 +30,7 @@ impl Delivery for AccountRouter {
         recipients: &[Recipient],
         size: u64,
     ) -> Result<Box<dyn DeliveryUpload>, StoreError> {
-        self.begin_delivery(recipients, size).await
+        self.for_mta().begin_delivery(recipients, size).await
     }
 }
 

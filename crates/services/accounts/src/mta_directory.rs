@@ -22,7 +22,7 @@ impl MtaDirectory for AccountRouter {
             return Ok(true);
         }
         let completeness = self.deferral().check_domain(name);
-        match self.indexed_domain(name).await.map_err(temporary)? {
+        match self.for_mta().indexed_domain(name).await.map_err(temporary)? {
             Some(domain) if domain.settings.hosting == Hosting::On => Ok(true),
             None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),
             Some(_) | None => completeness.map(|()| false).map_err(temporary),

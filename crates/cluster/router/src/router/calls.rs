@@ -68,7 +68,12 @@ impl Router {
     /// call.
     #[must_use]
     pub fn attempts(&self) -> Attempts {
-        Attempts::new(self.inner.retry_policy, self.inner.retry_waits.clone())
+        let attempts = Attempts::new(self.inner.retry_policy, self.inner.retry_waits.clone());
+        if self.is_unattended {
+            attempts.unattended()
+        } else {
+            attempts
+        }
     }
 
     /// Backs off before the caller repeats a step.

@@ -10,11 +10,13 @@ use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::command::MailboxCommand;
+use mailstore::domain::DomainName;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::ports::{
-    Administration, Delivery, DeliveryEnvelope, DeliveryOutcome, Recipient, RecipientRefusal,
+    Administration, Delivery, DeliveryEnvelope, DeliveryOutcome, Mail, MtaDirectory, Recipient,
+    RecipientRefusal,
 };
 use mailstore::query::MailboxChanges;
 use mailstore::script::{TrackingKey, TrackingRecord};
@@ -478,4 +480,31 @@ async fn looping_or_unsendable_redirect_keeps_message() {
         let waiting = replicas.accounts_where(group, None, read::has_outgoing);
         assert_eq!(waiting.await, Ok(Vec::new()));
     }
+}
+
+/// Regression: an MTA's lookups and uploads counted as waiting users.
+#[tokio::test(start_paused = true)]
+async fn mail_that_waits_for_the_storage_is_no_waiting_user() {
+    let (mut world, session) = world().await;
+    let router = world.router();
+    let recipient = resolve(&router, DEMO).await.expect("a recipient");
+    let waits = || {
+        let nodes = router.node_waits().into_iter().map(|(_, log)| log.total());
+        let all = nodes.chain([router.retry_waits().total()]);
+        all.map(|waits| waits.long + waits.timed_out + waits.shed)
+            .sum::<u64>()
+    };
+    let before = waits();
+    world.kill("node-1").await;
+    assert_eq!(
+        resolve(&router, DEMO).await.err(),
+        Some(RecipientRefusal::Temporary)
+    );
+    assert!(Delivery::upload(&router, &[recipient], 1 << 20).await.is_err());
+    let domain = DomainName::of(&address(DEMO)).expect("a domain");
+    assert!(router.hosts_domain(&domain).await.is_err());
+    assert_eq!(waits(), before);
+
+    assert!(router.quota(&session.caller).await.is_err());
+    assert!(waits() > before);
 }
