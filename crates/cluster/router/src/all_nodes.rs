@@ -5,11 +5,34 @@ use std::sync::Arc;
 use mailstore::ids::SessionId;
 use mailstore::ports::{AccountSelector, BoxStream, NodeStatus, SessionInfo, TextIndexStatus};
 use mailstore::query::AccountInfo;
-use mailstore::{GroupId, StoreError};
+use mailstore::{AccountId, GroupId, StoreError};
 
 use crate::listing::Listing;
 use crate::retry::is_no_response;
 use crate::router::Router;
+
+const PARTLY_KICKED: &str =
+    "sessions were ended only on the nodes that responded, so repeat the command once the account is served";
+
+/// What a kick has achieved on the storage nodes.
+#[derive(Debug, PartialEq, Eq)]
+#[must_use]
+pub struct Kicked {
+    /// The number of sessions that it has ended.
+    pub count: u64,
+    /// Set if a node that did not respond may have another one.
+    pub doubt: Option<StoreError>,
+}
+
+impl Kicked {
+    /// Returns the number of ended sessions.
+    ///
+    /// # Errors
+    /// If some may be left.
+    pub fn complete(self) -> Result<u64, StoreError> {
+        self.doubt.map_or(Ok(self.count), Err)
+    }
+}
 
 impl Router {
     /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
@@ -42,26 +65,19 @@ impl Router {
         Ok(lists.into_iter().flatten().collect())
     }
 
-    /// Ends one session of an account or all of them, and returns their number.
-    ///
-    /// # Errors
-    /// If a node that does not respond may have such a session.
-    pub async fn kick_sessions(
-        &self,
-        account: &AccountSelector,
-        session: Option<SessionId>,
-    ) -> Result<u64, StoreError> {
-        let account = self.select(account).await?;
+    /// Ends one session of an account or all of them, on the nodes that respond.
+    pub async fn kick_at_nodes(&self, account: AccountId, session: Option<SessionId>) -> Kicked {
         // A session may be registered on a former leader.
         let ended = self
             .at_serving_nodes(|node| async move { node.kick(account, session).await })
             .await;
         let ended = NodeResponses::of(ended, "failed to end sessions on a storage node");
         let count = ended.answers.iter().sum();
-        if session.is_none() || count == 0 {
-            ended.all("sessions were ended only on the nodes that responded, so repeat the command once the account is served")?;
-        }
-        Ok(count)
+        let doubt = match session {
+            Some(_) if count > 0 => None,
+            _ => ended.all(PARTLY_KICKED).err(),
+        };
+        Kicked { count, doubt }
     }
 
     /// Lists the full-text indexes of the nodes that respond.

@@ -49,6 +49,7 @@ mod upload;
 
 pub use account_turns::{AccountTurns, Turn};
 pub use address_discovery::{AddressSources, find_moved_nodes};
+pub use all_nodes::Kicked;
 pub use deferral::Deferral;
 pub use delivery::log_outage;
 pub use destination::Destination;

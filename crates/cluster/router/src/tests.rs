@@ -22,7 +22,8 @@ use mailstore::{Reply, StoreError};
 
 use crate::{Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
 
-const ACCOUNT: AccountSelector = AccountSelector::Id(AccountId([1; 16]));
+const ID: AccountId = AccountId([1; 16]);
+const ACCOUNT: AccountSelector = AccountSelector::Id(ID);
 
 /// Returns a router whose first node leads all groups.
 fn router(nodes: &[&Arc<FakeNode>]) -> Router {
@@ -137,8 +138,8 @@ async fn sessions_are_listed_and_kicked_on_all_nodes() {
     let router = router(&[&leader, &former]);
     let listed = router.list_sessions(Some(&ACCOUNT)).await.map(|list| list.len());
     assert_eq!(listed, Ok(2));
-    assert_eq!(router.kick_sessions(&ACCOUNT, None).await, Ok(2));
-    assert_eq!(router.kick_sessions(&ACCOUNT, None).await, Ok(0));
+    assert_eq!(router.kick_at_nodes(ID, None).await.complete(), Ok(2));
+    assert_eq!(router.kick_at_nodes(ID, None).await.complete(), Ok(0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -148,9 +149,9 @@ async fn down_node_does_not_hide_other_sessions() {
     let router = router(&[&down, &up]);
     assert_eq!(router.list_sessions(None).await.map(|list| list.len()), Ok(1));
     let one = Some(SessionId([1; 16]));
-    assert_eq!(router.kick_sessions(&ACCOUNT, one).await, Ok(1));
+    assert_eq!(router.kick_at_nodes(ID, one).await.complete(), Ok(1));
     // The session was not found, but one node could not be checked.
-    let unsure = router.kick_sessions(&ACCOUNT, one).await;
+    let unsure = router.kick_at_nodes(ID, one).await.complete();
     assert!(matches!(unsure, Err(StoreError::Unavailable(_))));
 }
 
@@ -161,7 +162,7 @@ async fn partial_kick_and_rebuild_fail_and_name_the_node() {
     let router = router(&[&down, &up]);
     let cause = "sessions were ended only on the nodes that responded, so repeat the command once the account is served: no response from node-0";
     assert_eq!(
-        router.kick_sessions(&ACCOUNT, None).await,
+        router.kick_at_nodes(ID, None).await.complete(),
         Err(StoreError::unavailable(cause))
     );
     assert_eq!(router.list_sessions(None).await, Ok(Vec::new()));

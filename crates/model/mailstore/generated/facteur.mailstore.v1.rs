@@ -625,7 +625,7 @@ pub struct IndexedMailbox {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SupportCommand {
-    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<support_command::Kind>,
 }
 /// Nested message and enum types in `SupportCommand`.
@@ -649,6 +649,8 @@ pub mod support_command {
         /// When the account was secured.
         #[prost(uint64, tag = "8")]
         RestoreSecured(u64),
+        #[prost(message, tag = "9")]
+        EndSessions(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -79,6 +79,8 @@ pub enum SupportCommand {
     PruneHistory,
     /// Sets [`Safeguards::secured`] of a restored account, unless that is later.
     RestoreSecured(Timestamp),
+    /// Ends all sessions, as a new password does. It needs feature level 14.
+    EndSessions,
 }
 
 /// What limits the use of an account by someone who has, or had, its password.
@@ -88,7 +90,7 @@ pub struct Safeguards {
     pub secured: Option<Timestamp>,
     /// The version that this gave its credentials.
     pub secured_version: u64,
-    /// When a change last ended sessions.
+    /// When a change last took access away.
     pub access_changed: Option<Timestamp>,
     /// Replaces the site's sending budget; zero for no limit.
     pub recipients_per_hour: Option<u32>,

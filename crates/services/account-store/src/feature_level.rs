@@ -21,6 +21,7 @@ use mailstore::policy::Guard;
 use mailstore::rights::Grantee;
 use mailstore::script::ScriptCommand;
 use mailstore::slots::{RowsCommand, SlotStep};
+use mailstore::support::SupportCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::UndeleteCommand;
 use mailstore::urlauth::AccessKeyChange;
@@ -153,7 +154,7 @@ fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
-        AccountCommand::Support(_) => FeatureLevel::REMEDIES,
+        AccountCommand::Support(command) => needed_for_support(command),
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
@@ -221,6 +222,20 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::Restore
         | AccountCommand::Purge
         | AccountCommand::RenewUidValidity => FeatureLevel::default(),
+    }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
+    match command {
+        SupportCommand::EndSessions => FeatureLevel::CONSOLE,
+        SupportCommand::Secure { .. }
+        | SupportCommand::SetSendingLimit(_)
+        | SupportCommand::ReportSendingLimit
+        | SupportCommand::SwitchProtocols { .. }
+        | SupportCommand::ReleaseQueue
+        | SupportCommand::PruneHistory
+        | SupportCommand::RestoreSecured(_) => FeatureLevel::REMEDIES,
     }
 }
 

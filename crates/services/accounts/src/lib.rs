@@ -21,6 +21,7 @@ mod export;
 mod forwarding_administration;
 mod hosting;
 mod import;
+mod kicks;
 mod logins;
 mod lost_records;
 mod migration;

@@ -48,8 +48,8 @@ impl AccountRouter {
         if is_freeze {
             let info = self.stored_account(&AccountSelector::Id(account)).await?;
             // The user may have logged in before the account existed. Nodes that do not respond are already logged.
-            let before = AccountSelector::Id(passthrough_account_id(info.account.address.as_str()));
-            let _ = self.kick_sessions(&before, None).await;
+            let before = passthrough_account_id(info.account.address.as_str());
+            let _ = self.kick_at_nodes(before, None).await;
         }
         Ok(())
     }

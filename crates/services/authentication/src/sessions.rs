@@ -145,6 +145,8 @@ impl Authenticator {
                     .is_none_or(|number| app_passwords.contains(&number))
         };
         if !found.as_ref().is_none_or(may_stay) {
+            tracing::info!(account = %caller.actor, "ending a session that was revoked while it was between two leaders");
+            self.store.sessions().end(caller.session);
             return Err(StoreError::Unauthorized);
         }
         let credentials_version = match &found {

@@ -20,7 +20,7 @@ use mailstore::login::LoginChange;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::reply::Reply;
-use mailstore::support::Safeguards;
+use mailstore::support::{Safeguards, SupportCommand};
 use mailstore::time::Timestamp;
 use mailstore::transfer::TransferNumber;
 
@@ -171,11 +171,13 @@ fn follow_change(work: &mut Workspace<'_>, before: &Profile, command: &AccountCo
     if work.profile.credentials_version != before.credentials_version || work.is_purged() {
         work.notify(WorkEvent::Account);
     }
-    let ends_some = matches!(
-        command,
-        AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(_))
-    );
-    if work.has_remedies && (ends_some || work.profile.credentials_version != before.credentials_version) {
+    let changes_access = match command {
+        AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(_)) => true,
+        // Whoever could log in still can, so a client that an MTA has authenticated by itself may go on sending.
+        AccountCommand::Support(SupportCommand::EndSessions) => false,
+        _ => work.profile.credentials_version != before.credentials_version,
+    };
+    if work.has_remedies && changes_access {
         work.profile.safeguards.access_changed = Some(work.counters.log_time);
     }
 }

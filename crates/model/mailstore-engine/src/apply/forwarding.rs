@@ -138,7 +138,10 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::Forwarding(_)
         | AccountCommand::UpdateIndex(_)
         | AccountCommand::Support(
-            SupportCommand::ReportSendingLimit | SupportCommand::ReleaseQueue | SupportCommand::PruneHistory,
+            SupportCommand::ReportSendingLimit
+            | SupportCommand::ReleaseQueue
+            | SupportCommand::PruneHistory
+            | SupportCommand::EndSessions,
         )
         | AccountCommand::Webhook(_)
         | AccountCommand::Border(

@@ -43,6 +43,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
             let safeguards = &mut work.profile.safeguards;
             safeguards.secured = safeguards.secured.max(Some(*time));
         }
+        SupportCommand::EndSessions => {
+            work.profile.credentials_version = work.profile.credentials_version.saturating_add(1);
+        }
         // The history sees every command.
         SupportCommand::PruneHistory => submissions::prune(work)?,
     }

@@ -37,6 +37,7 @@ impl From<&SupportCommand> for proto::SupportCommand {
             SupportCommand::ReleaseQueue => Kind::ReleaseQueue(proto::Unit {}),
             SupportCommand::PruneHistory => Kind::PruneHistory(proto::Unit {}),
             SupportCommand::RestoreSecured(time) => Kind::RestoreSecured(time.0),
+            SupportCommand::EndSessions => Kind::EndSessions(proto::Unit {}),
         };
         Self { kind: Some(kind) }
     }
@@ -65,6 +66,7 @@ impl TryFrom<proto::SupportCommand> for SupportCommand {
                 Kind::ReleaseQueue(_) => Self::ReleaseQueue,
                 Kind::PruneHistory(_) => Self::PruneHistory,
                 Kind::RestoreSecured(time) => Self::RestoreSecured(Timestamp(time)),
+                Kind::EndSessions(_) => Self::EndSessions,
             },
         )
     }

@@ -4,13 +4,32 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
-use mailstore::ports::{Administration, Authentication, Caller, Mail, SessionNotice};
+use mailstore::ports::{AccountSelector, Administration, Authentication, Caller, Mail, SessionNotice};
 use mailstore::{GroupId, Rejection, RequestId, SessionId, StoreError};
 use replicas::Replication;
 use simulation::{World, WorldOptions};
 use storage_node::SessionShare;
 
 use crate::support::{DEMO, PASSWORD, by_address, inbox, name, world};
+
+async fn three_nodes() -> World {
+    let mut world = World::new(&WorldOptions {
+        machines: 3,
+        groups: 1,
+        ..WorldOptions::single(1)
+    });
+    world.boot_all().await.expect("the nodes boot");
+    world
+}
+
+fn leader(world: &World) -> String {
+    let leads = |name: &&String| {
+        world
+            .running(name)
+            .is_some_and(|running| running.replicas.leads(GroupId(1)))
+    };
+    world.names().iter().find(leads).expect("a leader").clone()
+}
 
 #[tokio::test(start_paused = true)]
 async fn token_is_bound_to_account_and_presenter() {
@@ -153,21 +172,11 @@ async fn token_is_invalid_after_session_ends() {
 #[tokio::test(start_paused = true)]
 async fn kick_reaches_a_session_between_two_leaders() {
     for kicks_all in [false, true] {
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 1,
-            ..WorldOptions::single(1)
-        });
-        world.boot_all().await.expect("the nodes boot");
+        let mut world = three_nodes().await;
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
         let other = world.session(DEMO, PASSWORD).await.expect("a login");
-        let leads = |name: &&String| {
-            world
-                .running(name)
-                .is_some_and(|running| running.replicas.leads(GroupId(1)))
-        };
-        let leader = world.names().iter().find(leads).expect("a leader").clone();
+        let leader = leader(&world);
         world.kill(&leader).await;
         world.boot(&leader).await.expect("the node restarts");
         let router = world.router();
@@ -184,6 +193,41 @@ async fn kick_reaches_a_session_between_two_leaders() {
             assert!(router.session_notices(&later.caller).await.is_ok());
         }
     }
+}
+
+/// Regression: only the memory of the nodes had the kick.
+#[tokio::test(start_paused = true)]
+async fn kick_succeeds_without_one_node_and_outlasts_restarts() {
+    let mut world = three_nodes().await;
+    world.add_account(DEMO, PASSWORD).await.expect("an account");
+    let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
+    let names = world.names().to_vec();
+    let leader = leader(&world);
+    world.kill(&leader).await;
+    assert_eq!(world.router().session_kick(&by_address(DEMO), None).await, Ok(0));
+    let later = world.session(DEMO, PASSWORD).await.expect("a login");
+    for name in names.iter().filter(|name| **name != leader) {
+        world.cut_power(name).await;
+    }
+    world.boot_all().await.expect("the nodes boot");
+    let router = world.router();
+    let refused = router.session_notices(&kicked.caller).await;
+    assert_eq!(refused.err(), Some(StoreError::Unauthorized));
+    assert!(router.session_notices(&later.caller).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn kick_fails_while_the_account_has_no_quorum() {
+    let mut world = three_nodes().await;
+    let account = world.add_account(DEMO, PASSWORD).await.expect("an account");
+    for name in &world.names().to_vec()[..2] {
+        world.kill(name).await;
+    }
+    let kicked = world
+        .router()
+        .session_kick(&AccountSelector::Id(account), None)
+        .await;
+    assert!(kicked.is_err_and(|error| error.is_retryable()));
 }
 
 /// Leaders may change more often than tokens are renewed.

@@ -80,6 +80,25 @@ async fn smtp_and_jmap_share_a_budget_that_the_site_can_raise() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn kick_is_in_the_history_and_lets_a_client_of_the_mta_go_on_sending() {
+    let (office, anna) = (Office::new().await, by_address(ANNA));
+    assert_eq!(office.router.session_kick(&anna, None).await, Ok(0));
+    assert_eq!(verdict(&office, ANNA).await, SendingVerdict::Allowed);
+    let history = office
+        .router
+        .account_history(&anna, &HistoryQuery::default())
+        .await;
+    let items = history.expect("a history").items;
+    assert_eq!(
+        items
+            .iter()
+            .filter(|item| item.detail == "sessions ended")
+            .count(),
+        1
+    );
+}
+
 /// Cases 220 and 223.
 #[tokio::test(start_paused = true)]
 async fn vacation_answers_a_rewritten_sender_once_and_nobody_without_sending() {
