@@ -71,13 +71,14 @@ impl FeatureLevel {
     pub const REMEDIES: Self = Self::EMAIL_EDITS;
     /// The same level: several standbys of a group, which replace its voters at once in a switchover.
     pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
-    /// Adds recorded leaders, placement by the used share of each disk, and splits. It stays open until version 0.4.0 is released.
+    /// Adds recorded leaders, placement by the used share of each disk, and splits. It is the level of version 0.4.0.
     pub const PLACEMENT: Self = Self(14);
     /// Also adds the catch-up as a job, which defers only the mail of what is missing, and threads of restored messages.
     pub const RECOVERY: Self = Self::PLACEMENT;
     /// Also adds records of submissions, scheduled mail, the net size of a replaced draft, and topics within threads.
     pub const SUBMISSIONS: Self = Self::PLACEMENT;
-    /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, and ordered lists of accounts.
+    /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, ordered lists of accounts, and
+    /// replicated kicks.
     pub const CONSOLE: Self = Self::PLACEMENT;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::PLACEMENT;
