@@ -38,9 +38,10 @@ pub fn check(bytes: &[u8]) {
         Ok(script) => script,
         Err(errors) => {
             assert!(!errors.all().is_empty(), "a failed compilation has an error");
-            // A script without any LF may end its lines with CR.
-            let end = if source.contains(&b'\n') { b'\n' } else { b'\r' };
-            let lines = source.iter().filter(|byte| **byte == end).count() + 1;
+            // A script may end its lines with CR, also if an editor has appended an LF.
+            let has_lf = source.trim_ascii_end().contains(&b'\n');
+            let is_end = |byte: &&u8| **byte == b'\n' || (!has_lf && **byte == b'\r');
+            let lines = source.iter().filter(is_end).count() + 1;
             for error in errors.all() {
                 assert!(error.line >= 1 && error.column >= 1, "{error}");
                 assert!(
