@@ -103,6 +103,12 @@ async fn kick(
         Format::Table => {
             let sessions = counted(ended, "session");
             writeln!(console.output, "Terminated {sessions} of {}.", named(account))?;
+            if ended == 0 {
+                writeln!(
+                    console.output,
+                    "Sessions that were between two leaders are not counted, but end too."
+                )?;
+            }
         }
         Format::Json => json::write_value(console.output, &json!({ "ended": ended }))?,
     }

@@ -81,13 +81,14 @@ impl AccountStore {
     }
 
     /// Returns the claims of the caller's token if it is authentic, unexpired and the caller's own, and the session was
-    /// not terminated on this node. This includes passthrough sessions, which have no access to local mail.
+    /// not terminated, as far as this node knows. This includes passthrough sessions, which have no access to local mail.
     ///
     /// # Errors
     /// [`StoreError::Unauthorized`] for every failure.
     pub(crate) fn any_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
-        let claims = self.tokens().claims(caller, self.steady_now());
-        let claims = claims.filter(|_| !self.sessions().has_ended(caller.session));
+        let now = self.steady_now();
+        let claims = self.tokens().claims(caller, now);
+        let claims = claims.filter(|claims| !self.sessions().is_revoked(claims, now));
         claims.ok_or(StoreError::Unauthorized)
     }
 

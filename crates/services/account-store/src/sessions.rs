@@ -5,6 +5,7 @@ mod ended;
 mod kicks;
 mod masters;
 mod readers;
+mod revocations;
 mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use ended::Ended;
 use futures::StreamExt;
 use mailstore::time::Timestamp;
-use sasl::TOKEN_LIFETIME;
+use sasl::{SessionClaims, TOKEN_LIFETIME};
 // Not tokio's channel, which preallocates 32 notices: 2 KiB per idle session.
 use futures::channel::mpsc;
 use mailstore::address::Address;
@@ -63,9 +64,10 @@ impl Default for SessionLimits {
 #[derive(Default)]
 pub struct SessionRegistry {
     state: Mutex<State>,
-    // Separate from `state`, since every call reads it.
+    // Separate from `state`, since every call reads them.
     ended: RwLock<Ended>,
-    kicks: Mutex<kicks::Kicks>,
+    kicks: RwLock<kicks::Kicks>,
+    revocations: RwLock<revocations::Revocations>,
     limits: SessionLimits,
 }
 
@@ -119,7 +121,8 @@ impl SessionRegistry {
         Self {
             state: Mutex::default(),
             ended: RwLock::default(),
-            kicks: Mutex::default(),
+            kicks: RwLock::default(),
+            revocations: RwLock::default(),
             limits,
         }
     }
@@ -221,8 +224,23 @@ impl SessionRegistry {
     }
 
     /// Returns whether the session was ended on this node while its token is still valid.
-    pub(crate) fn has_ended(&self, session: SessionId) -> bool {
+    fn has_ended(&self, session: SessionId) -> bool {
         self.ended.read().contains(session)
+    }
+
+    /// Returns whether this node knows that a valid token no longer counts, although its session may be in no registry.
+    pub(crate) fn is_revoked(&self, claims: &SessionClaims, now: Timestamp) -> bool {
+        let age = Duration::from_millis(now.0.saturating_sub(claims.issued.0));
+        let (account, version) = (claims.account, claims.credentials_version);
+        self.has_ended(claims.session)
+            || self.kicks.read().name(account, claims.session)
+            || self.revocations.read().concern(account, version, age)
+    }
+
+    /// Follows a committed change of an account: the tokens of earlier credentials stop working, and their sessions end.
+    pub fn revoke_before(&self, account: AccountId, credentials_version: u64) {
+        self.revocations.write().insert(account, credentials_version);
+        self.end_outdated(account, credentials_version);
     }
 
     /// Ends one or all sessions of an account with a reason, and bars them from registering again. Returns their
@@ -235,12 +253,12 @@ impl SessionRegistry {
 
     /// Remembers a kick for the sessions that are in no registry now. It must precede [`kick`](Self::kick).
     pub fn remember_kick(&self, account: AccountId, only: Option<SessionId>, now: Timestamp) {
-        self.kicks.lock().insert(account, only, now);
+        self.kicks.write().insert(account, only, now);
     }
 
     /// Returns whether a remembered kick concerns the session with a token of this time.
     pub fn was_kicked(&self, account: AccountId, session: SessionId, issued: Timestamp) -> bool {
-        self.kicks.lock().concern(account, session, issued)
+        self.kicks.read().concern(account, session, issued)
     }
 
     /// Ends the sessions of an account that authenticated with credentials older than this version, and bars them from
