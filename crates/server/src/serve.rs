@@ -1,9 +1,7 @@
 //! The life of a server process: startup, signal handling and shutdown.
 
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use bulkhead::Bulkhead;
@@ -95,12 +93,9 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
     })
 }
 
-/// Replaces this process with a new one, which keeps its ID, so that no supervisor is needed. Returns only if that fails.
+/// Replaces this process with a new one. Returns only if that fails.
 fn restart(program: std::io::Result<PathBuf>, reason: Failure) -> Failure {
-    let error = match program {
-        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
-        Err(error) => error,
-    };
+    let Err(error) = program.and_then(host::restart);
     reason.advise(format!("failed to restart: {error}; start the server again"))
 }
 

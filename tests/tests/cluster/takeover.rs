@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cluster_tests::cluster::Cluster;
 use cluster_tests::watch::get;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, damage, lmtp, mail, wait};
+use rustix::process::Signal;
 
 use super::disaster::small;
 use super::older_copies::{append, login, restore, stored, take_snapshot};
@@ -309,12 +310,17 @@ fn a_listed_pod_stops_while_it_waits_for_its_cluster() {
     std::fs::remove_dir_all(cluster.nodes[0].data()).expect("removed");
     cluster.nodes[0].restart_without_waiting();
     super::older_copies::await_problem(&cluster.nodes[2], "run `facteur recover` on node-3, and");
+    let node = &mut cluster.nodes[0];
+    wait::until("the node to wait", || {
+        node.has_logged(&["looking for an existing cluster"])
+            .then_some(())
+    });
     std::fs::write(&list, "1").expect("written");
     wait::until("the node to stop", || {
-        cluster.nodes[0]
-            .output()
-            .contains("stopped, because")
-            .then_some(())
+        // Regression: a write to a closed connection killed the process while it replaced itself.
+        node.signal(Signal::PIPE);
+        assert!(node.runs(), "the process has exited");
+        node.has_logged(&["stopped, because"]).then_some(())
     });
 }
 

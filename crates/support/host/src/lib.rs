@@ -15,6 +15,7 @@ pub mod listener_status;
 pub mod memory;
 pub mod output;
 mod parent_watch;
+mod restart;
 pub mod service_manager;
 pub mod service_user;
 pub mod shell;
@@ -26,4 +27,5 @@ pub mod tcp_socket;
 pub mod text_file;
 pub mod unix_socket;
 
+pub use restart::restart;
 pub use system::{name, namespace, now, pod, raise_open_files, random, thread_cpu_time, uptime};
