@@ -4,19 +4,22 @@
 //! (RFC 4314 §4), and can read single messages through the owner's URLAUTH URLs (RFC 4467 §3). A mailbox that a user
 //! may not see is reported as nonexistent.
 //!
-//! This module checks sessions. Its children check rights in mailboxes, sharing borders, commands, transfers and content
-//! tickets.
+//! This module checks sessions. Its children check the standing of their accounts, rights in mailboxes, sharing borders,
+//! commands, transfers and content tickets.
 
 mod border;
 mod command;
+mod lookup;
 mod mailbox;
 mod message;
+mod standing;
 mod ticket;
 mod transfer;
 
-pub(crate) use border::RemoteParties;
 pub use border::SharingOptions;
 pub use command::names_script;
+pub(crate) use lookup::RemoteUsers;
+pub use standing::Standing;
 
 use mailstore::ports::Caller;
 use mailstore::urlauth::UrlAuthAudience;
@@ -28,8 +31,7 @@ use crate::store::AccountStore;
 /// The access to an account that a call requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Right {
-    /// Allowed to every session: querying its own rights, and presenting a ticket that was issued to an authorised
-    /// reader.
+    /// Allowed to every session, such as querying its own rights.
     Session,
     /// Reads all mail.
     Read,
@@ -43,12 +45,12 @@ pub enum Right {
 }
 
 impl AccountStore {
-    /// Checks that the caller's token is authentic, unexpired and for this account and session, that the session was
-    /// not terminated on this node, and that the actor has `right` to the owner's mail. Returns the owner's group.
+    /// Checks that the caller's token is authentic, unexpired and for this account and session, that the session has
+    /// not ended, and that the actor has `right` to the owner's mail. Returns the owner's group.
     ///
     /// # Errors
-    /// [`StoreError::Unauthorized`] for every failure.
-    pub fn authorise(&self, caller: &Caller, right: Right) -> Result<GroupId, StoreError> {
+    /// [`StoreError::Unauthorized`] for every refusal, or the failure to read the actor's account.
+    pub async fn authorise(&self, caller: &Caller, right: Right) -> Result<GroupId, StoreError> {
         self.mark_user();
         let claims = self.session(caller)?;
         let is_owner = caller.owner == caller.actor;
@@ -62,10 +64,11 @@ impl AccountStore {
             }
             Right::Administer => false,
         };
-        match may {
-            true => Ok(self.group_of(caller.owner)),
-            false => Err(StoreError::Unauthorized),
+        if !may {
+            return Err(StoreError::Unauthorized);
         }
+        self.check_standing(caller, &claims).await?;
+        Ok(self.group_of(caller.owner))
     }
 
     /// Checks that a call concerns the caller's own session, which may be a passthrough session.
@@ -86,9 +89,8 @@ impl AccountStore {
     /// # Errors
     /// [`StoreError::Unauthorized`] for every failure.
     pub(crate) fn any_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
-        let now = self.steady_now();
-        let claims = self.tokens().claims(caller, now);
-        let claims = claims.filter(|claims| !self.sessions().is_revoked(claims, now));
+        let claims = self.tokens().claims(caller, self.steady_now());
+        let claims = claims.filter(|claims| !self.sessions().has_ended(claims.session));
         claims.ok_or(StoreError::Unauthorized)
     }
 
@@ -105,9 +107,14 @@ impl AccountStore {
     /// a URLAUTH URL (RFC 4467 §3).
     ///
     /// # Errors
-    /// [`StoreError::Unauthorized`], as for [`authorise`](Self::authorise).
-    pub fn is_in_audience(&self, caller: &Caller, audience: UrlAuthAudience) -> Result<bool, StoreError> {
+    /// As [`authorise`](Self::authorise).
+    pub async fn is_in_audience(
+        &self,
+        caller: &Caller,
+        audience: UrlAuthAudience,
+    ) -> Result<bool, StoreError> {
         let claims = self.session(caller)?;
+        self.check_standing(caller, &claims).await?;
         Ok(match audience {
             UrlAuthAudience::AnyAuthenticated => true,
             UrlAuthAudience::User(account) => account == caller.actor,

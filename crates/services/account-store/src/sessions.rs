@@ -5,7 +5,6 @@ mod ended;
 mod kicks;
 mod masters;
 mod readers;
-mod revocations;
 mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +16,7 @@ use bytes::Bytes;
 use ended::Ended;
 use futures::StreamExt;
 use mailstore::time::Timestamp;
-use sasl::{SessionClaims, TOKEN_LIFETIME};
+use sasl::TOKEN_LIFETIME;
 // Not tokio's channel, which preallocates 32 notices: 2 KiB per idle session.
 use futures::channel::mpsc;
 use mailstore::address::Address;
@@ -64,10 +63,9 @@ impl Default for SessionLimits {
 #[derive(Default)]
 pub struct SessionRegistry {
     state: Mutex<State>,
-    // Separate from `state`, since every call reads them.
+    // Separate from `state`, since calls only read them.
     ended: RwLock<Ended>,
     kicks: RwLock<kicks::Kicks>,
-    revocations: RwLock<revocations::Revocations>,
     limits: SessionLimits,
 }
 
@@ -122,7 +120,6 @@ impl SessionRegistry {
             state: Mutex::default(),
             ended: RwLock::default(),
             kicks: RwLock::default(),
-            revocations: RwLock::default(),
             limits,
         }
     }
@@ -182,6 +179,15 @@ impl SessionRegistry {
         self.state.lock().sessions.contains_key(&session)
     }
 
+    /// Returns whether the session's proxy has subscribed to its notices. The subscription compares the session with its account.
+    pub(crate) fn is_subscribed(&self, session: SessionId) -> bool {
+        let state = self.state.lock();
+        state
+            .sessions
+            .get(&session)
+            .is_some_and(|session| session.notices.is_some())
+    }
+
     /// Returns the session's notices, or `None` when it is not registered. The session ends when the
     /// stream is dropped.
     pub fn notices(self: &Arc<Self>, session: SessionId) -> Option<BoxStream<SessionNotice>> {
@@ -224,23 +230,8 @@ impl SessionRegistry {
     }
 
     /// Returns whether the session was ended on this node while its token is still valid.
-    fn has_ended(&self, session: SessionId) -> bool {
+    pub(crate) fn has_ended(&self, session: SessionId) -> bool {
         self.ended.read().contains(session)
-    }
-
-    /// Returns whether this node knows that a valid token no longer counts, although its session may be in no registry.
-    pub(crate) fn is_revoked(&self, claims: &SessionClaims, now: Timestamp) -> bool {
-        let age = Duration::from_millis(now.0.saturating_sub(claims.issued.0));
-        let (account, version) = (claims.account, claims.credentials_version);
-        self.has_ended(claims.session)
-            || self.kicks.read().name(account, claims.session)
-            || self.revocations.read().concern(account, version, age)
-    }
-
-    /// Follows a committed change of an account: the tokens of earlier credentials stop working, and their sessions end.
-    pub fn revoke_before(&self, account: AccountId, credentials_version: u64) {
-        self.revocations.write().insert(account, credentials_version);
-        self.end_outdated(account, credentials_version);
     }
 
     /// Ends one or all sessions of an account with a reason, and bars them from registering again. Returns their

@@ -12,7 +12,7 @@ use replicas::{Content, Environment, Pool, Replication};
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
-use crate::authorise::RemoteParties;
+use crate::authorise::RemoteUsers;
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
 use crate::history::PendingTallies;
@@ -64,7 +64,7 @@ struct Inner {
     sessions: Arc<SessionRegistry>,
     tokens: Tokens,
     budgets: Budgets,
-    remote_parties: RemoteParties,
+    remote_users: RemoteUsers,
     pack_maps: PackMaps,
     recalls: Recalls,
     losses: Losses,
@@ -110,7 +110,7 @@ impl AccountStore {
             sessions: parts.sessions,
             router: RwLock::default(),
             budgets: Budgets::default(),
-            remote_parties: RemoteParties::default(),
+            remote_users: RemoteUsers::default(),
             pack_maps: PackMaps::default(),
             recalls: Recalls::default(),
             losses: Losses::default(),
@@ -152,8 +152,8 @@ impl AccountStore {
         &self.inner.senders
     }
 
-    pub(crate) fn remote_parties(&self) -> &RemoteParties {
-        &self.inner.remote_parties
+    pub(crate) fn remote_users(&self) -> &RemoteUsers {
+        &self.inner.remote_users
     }
 
     pub(crate) fn pack_maps(&self) -> &PackMaps {

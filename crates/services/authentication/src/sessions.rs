@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use account_store::{Entitlement, SessionShare};
+use account_store::{Entitlement, SessionShare, Standing};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use mailstore::account::AccountState;
 use mailstore::ports::{BoxStream, Caller, SessionInfo, SessionNotice};
 use mailstore::{Rejection, StoreError};
 use sasl::SessionClaims;
@@ -136,14 +135,8 @@ impl Authenticator {
         claims: SessionClaims,
     ) -> Result<(SessionInfo, Entitlement), StoreError> {
         let found = self.session_account(&claims).await?;
-        let may_stay = |found: &LoginAccount| {
-            let app_passwords = found.app_password_numbers();
-            found.account.state == AccountState::Active
-                && claims.credentials_version >= found.account.credentials_version
-                && claims
-                    .app_password
-                    .is_none_or(|number| app_passwords.contains(&number))
-        };
+        let may_stay =
+            |found: &LoginAccount| Standing::of(&found.account, &found.app_passwords).admits(&claims);
         if !found.as_ref().is_none_or(may_stay) {
             tracing::info!(account = %caller.actor, "ending a session that was revoked while it was between two leaders");
             self.store.sessions().end(caller.session);

@@ -38,7 +38,7 @@ const BUDGET_PERIOD: Duration = Duration::from_hours(1);
 #[async_trait]
 impl Emails for Node {
     async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         Box::pin(self.emails.snapshot(caller.owner, selection)).await
     }
 
@@ -49,7 +49,7 @@ impl Emails for Node {
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         Box::pin(self.emails.changes(caller.owner, of, since, objects_max)).await
     }
 
@@ -59,7 +59,7 @@ impl Emails for Node {
         query: &EmailQuery,
         window: Window,
     ) -> Result<EmailPage, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
         Box::pin(self.emails.query(caller.owner, query, window, &search)).await
     }
@@ -70,7 +70,7 @@ impl Emails for Node {
         query: &EmailQuery,
         since: State,
     ) -> Result<Option<QueryChanges>, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
         Box::pin(self.emails.query_changes(caller.owner, query, since, &search)).await
     }
@@ -93,7 +93,7 @@ impl Emails for Node {
         command: Command,
         guard: &Guard,
     ) -> Result<Reply, StoreError> {
-        self.authorise_edit(caller)?;
+        self.authorise_edit(caller).await?;
         self.submit_command(caller, request, command, guard.clone()).await
     }
 
@@ -103,7 +103,7 @@ impl Emails for Node {
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Result<Edited, SendRefusal>, StoreError> {
-        self.authorise_edit(caller)?;
+        self.authorise_edit(caller).await?;
         let request = own(caller, request)?;
         if let Some(submission) = &edit.submission
             && let Some(refusal) = self.admit(caller, request, submission).await?
@@ -118,7 +118,7 @@ impl Emails for Node {
         caller: &Caller,
         selection: &SubmissionSelection,
     ) -> Result<SubmissionList, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let count = if selection.is_all {
             u64::MAX
         } else {
@@ -138,7 +138,7 @@ impl Emails for Node {
         request: RequestId,
         change: &SubmissionChange,
     ) -> Result<Reply, StoreError> {
-        self.authorise_edit(caller)?;
+        self.authorise_edit(caller).await?;
         if matches!(change.kind, Some(submission_change::Kind::Adopt(_))) {
             return Err(StoreError::Unauthorized);
         }
@@ -149,7 +149,7 @@ impl Emails for Node {
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let upload_key = Box::pin(self.emails.upload_key(caller.owner)).await?;
         let owner = caller.owner;
         let (info, vacation) = self
@@ -172,7 +172,7 @@ impl Emails for Node {
         upload: StoredBlob,
         offset: u32,
     ) -> Result<Bytes, StoreError> {
-        let owner = (self.store.authorise(caller, Right::Read)?, caller.owner);
+        let owner = (self.store.authorise(caller, Right::Read).await?, caller.owner);
         self.store.replication().read_barrier(owner.0).await?;
         self.store.fetch_uploaded(owner, upload.blob).await?;
         self.store
@@ -186,7 +186,7 @@ impl Emails for Node {
         request: RequestId,
         swap: &VacationSwap,
     ) -> Result<(), StoreError> {
-        self.authorise_edit(caller)?;
+        self.authorise_edit(caller).await?;
         let mut swap = Box::new(swap.clone());
         let checked = swap.new.enabled.map(Vacation::checked).transpose();
         swap.new.enabled = checked.map_err(StoreError::limit)?;
@@ -206,7 +206,7 @@ impl Emails for Node {
     }
 
     async fn may_send_as(&self, caller: &Caller, address: String) -> Result<bool, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let login = self
             .store
             .read_account(caller.owner, tables::account)
@@ -231,7 +231,7 @@ impl Emails for Node {
         request: RequestId,
         submission: &Submission,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        self.authorise_edit(caller)?;
+        self.authorise_edit(caller).await?;
         let request = own(caller, request)?;
         if let Some(refusal) = self.admit(caller, request, submission).await? {
             return Ok(Some(refusal));
@@ -252,8 +252,8 @@ impl Emails for Node {
 }
 
 impl Node {
-    fn authorise_edit(&self, caller: &Caller) -> Result<(), StoreError> {
-        self.store.authorise(caller, Right::Change)?;
+    async fn authorise_edit(&self, caller: &Caller) -> Result<(), StoreError> {
+        self.store.authorise(caller, Right::Change).await?;
         match self.store.feature_level() >= FeatureLevel::IDENTITIES {
             true => Ok(()),
             false => Err(StoreError::unavailable(

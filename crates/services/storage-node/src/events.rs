@@ -36,7 +36,7 @@ impl EventSink for NodeEvents {
                 Event::AccountChanged {
                     account,
                     credentials_version,
-                } => self.sessions.revoke_before(account, credentials_version),
+                } => self.sessions.end_outdated(account, credentials_version),
                 Event::SlotReleased { slot } => self.sessions.retain(|account| account.slot() != slot),
                 Event::TransferBegun { .. }
                 | Event::OutgoingAdded { .. }

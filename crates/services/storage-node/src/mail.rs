@@ -87,7 +87,7 @@ impl Mail for Node {
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let tree = self.store.read_account(caller.owner, |rows| {
             read::mailbox_tree(rows).map_err(StoreError::from)
         });
@@ -125,7 +125,7 @@ impl Mail for Node {
         caller: &Caller,
         mailbox: Option<&MailboxName>,
     ) -> Result<AccountAccess, StoreError> {
-        self.store.authorise(caller, Right::Session)?;
+        self.store.authorise(caller, Right::Session).await?;
         let (user, mailbox) = (
             self.store.visitor(caller.owner, caller.actor).await?,
             mailbox.cloned(),
@@ -223,13 +223,12 @@ impl Mail for Node {
         ticket: ContentTicket,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        let group = self.store.authorise(caller, Right::Session)?;
-        self.store.check_ticket(caller, &ticket)?;
+        let group = self.store.check_ticket(caller, &ticket)?;
         ranges::content_of(self.store.clone(), (group, caller.owner), &ticket, ranges)
     }
 
     async fn sign_urlauth(&self, caller: &Caller, url: &UrlAuth) -> Result<Bytes, StoreError> {
-        self.store.authorise(caller, Right::Change)?;
+        self.store.authorise(caller, Right::Change).await?;
         urlauth::sign(&self.store, caller.owner, url).await
     }
 
@@ -239,7 +238,7 @@ impl Mail for Node {
         url: &UrlAuth,
         token: &Bytes,
     ) -> Result<Option<UrlAuthMessage>, StoreError> {
-        let is_in_audience = self.store.is_in_audience(caller, url.audience)?;
+        let is_in_audience = self.store.is_in_audience(caller, url.audience).await?;
         urlauth::open(&self.store, caller, (url, token), is_in_audience).await
     }
 
@@ -323,7 +322,7 @@ impl Mail for Node {
                     .await?
             }
             None if caller.owner != caller.actor => return self.watch_readable(caller).await,
-            None => self.store.authorise(caller, Right::Read)?,
+            None => self.store.authorise(caller, Right::Read).await?,
         };
         let mut watched = mailbox;
         loop {
@@ -451,7 +450,7 @@ impl Node {
     /// Returns change hints for the mailboxes of another account that the caller may read. The stream ends when the
     /// tree changes, since the readable set may then differ.
     async fn watch_readable(&self, caller: &Caller) -> Result<BoxStream<Event>, StoreError> {
-        self.store.authorise(caller, Right::Session)?;
+        self.store.authorise(caller, Right::Session).await?;
         let hints = self.store.watchers().watch(caller.owner, None);
         let user = self.store.visitor(caller.owner, caller.actor).await?;
         let access = self

@@ -15,14 +15,14 @@ use crate::node::Node;
 #[async_trait]
 impl Scripts for Node {
     async fn scripts(&self, caller: &Caller) -> Result<ScriptList, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         self.store
             .read_account(caller.owner, |rows| read::scripts(rows).map_err(StoreError::from))
             .await
     }
 
     async fn script(&self, caller: &Caller, name: &ScriptName) -> Result<Bytes, StoreError> {
-        self.store.authorise(caller, Right::Read)?;
+        self.store.authorise(caller, Right::Read).await?;
         let name = name.clone();
         self.store
             .read_account(caller.owner, move |rows| tables::script(rows, &name))

@@ -1,26 +1,15 @@
 //! The borders within which mailboxes are shared (`mailstore::sharing`).
 
-use std::num::NonZeroUsize;
-use std::time::Duration;
-
-use lru::LruCache;
 use mailstore::address::Address;
-use mailstore::ports::{AccountSelector, AclEntry, Administration, Caller};
-use mailstore::query::AccountInfo;
+use mailstore::ports::{AclEntry, Caller};
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::sharing::{Party, SharingPolicy, SharingRules, Visitor};
-use mailstore::{AccountId, ErrorKind, Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
-use parking_lot::Mutex;
 use topology::FeatureLevel;
 
 use crate::store::AccountStore;
 use crate::tables;
-
-/// How long the side of an account in a group that another node leads is cached.
-const PARTY_LIFETIME: Duration = Duration::from_secs(5);
-/// Maximum number of those accounts.
-const PARTIES_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 
 /// The site's settings for sharing.
 #[derive(Clone, Debug, Default)]
@@ -31,17 +20,8 @@ pub struct SharingOptions {
     pub public_account: Option<Address>,
 }
 
-/// The sides of accounts on other nodes, each with the uptime at which it was requested.
-pub(crate) struct RemoteParties(Mutex<LruCache<AccountId, (Party, Duration)>>);
-
-impl Default for RemoteParties {
-    fn default() -> Self {
-        Self(Mutex::new(LruCache::new(PARTIES_MAX)))
-    }
-}
-
 impl AccountStore {
-    fn sharing_rules(&self) -> SharingRules {
+    pub(super) fn sharing_rules(&self) -> SharingRules {
         let options = &self.options().sharing;
         let founding_level = self
             .replication()
@@ -59,31 +39,7 @@ impl AccountStore {
 
     /// Returns the side of an account in any group; `None` if it does not exist.
     async fn party(&self, account: AccountId) -> Result<Option<Party>, StoreError> {
-        let party_of = |found: Result<AccountInfo, StoreError>| match found {
-            Ok(info) => Ok(Some(
-                self.sharing_rules()
-                    .party(&info.account.address, info.domain_policy.sharing),
-            )),
-            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
-            Err(error) => Err(error),
-        };
-        if self.replication().leads(self.group_of(account)) {
-            match self.read_account(account, tables::account_info).await {
-                // The caller must not take a redirect for one that concerns its own account.
-                Err(error) if error.kind() == ErrorKind::Transient => {}
-                found => return party_of(found),
-            }
-        }
-        let (now, RemoteParties(cache)) = (self.environment().uptime(), self.remote_parties());
-        let cached = cache.lock().get(&account).cloned();
-        if let Some((party, _)) = cached.filter(|(_, since)| now < *since + PARTY_LIFETIME) {
-            return Ok(Some(party));
-        }
-        let party = party_of(self.router()?.account_show(&AccountSelector::Id(account)).await)?;
-        if let Some(party) = &party {
-            cache.lock().put(account, (party.clone(), now));
-        }
-        Ok(party)
+        Ok(self.look_up(account, |_| true).await?.map(|user| user.party))
     }
 
     /// Returns a user as the visitor of an account.

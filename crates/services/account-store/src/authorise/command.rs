@@ -32,7 +32,7 @@ impl AccountStore {
             true => required_right(caller, &command),
             false => Right::Session,
         };
-        self.authorise(caller, right)?;
+        self.authorise(caller, right).await?;
         if request.session != caller.session {
             return Err(StoreError::Unauthorized);
         }

@@ -20,7 +20,7 @@ impl AccountStore {
         mailbox: &MailboxRef,
         needed: Rights,
     ) -> Result<GroupId, StoreError> {
-        let group = self.authorise(caller, Right::Session)?;
+        let group = self.authorise(caller, Right::Session).await?;
         self.require_rights(caller, mailbox, needed).await?;
         Ok(group)
     }
@@ -33,11 +33,11 @@ impl AccountStore {
     ) -> Result<(), StoreError> {
         match scope {
             AnnotationScope::Mailbox(name) => {
-                self.authorise(caller, Right::Session)?;
+                self.authorise(caller, Right::Session).await?;
                 self.may_annotate(caller, name).await
             }
             AnnotationScope::Server | AnnotationScope::Mailboxes => {
-                self.authorise(caller, Right::Read).map(drop)
+                self.authorise(caller, Right::Read).await.map(drop)
             }
         }
     }
@@ -84,9 +84,9 @@ impl AccountStore {
         rights: Rights,
     ) -> Result<GroupId, StoreError> {
         if caller.owner == caller.actor {
-            return self.authorise(caller, right);
+            return self.authorise(caller, right).await;
         }
-        let group = self.authorise(caller, Right::Session)?;
+        let group = self.authorise(caller, Right::Session).await?;
         let user = self.visitor(caller.owner, caller.actor).await?;
         let has_one = self.read_account(caller.owner, move |rows| {
             read::has_rights_in_any_mailbox(rows, &user, rights).map_err(StoreError::from)

@@ -1,9 +1,9 @@
 //! Content tickets: the leader signs which content a session may read, and any replica serves it.
 
 use bytes::Bytes;
-use mailstore::StoreError;
 use mailstore::ports::Caller;
 use mailstore::query::{ContentTicket, FetchedMessage, TicketMessage};
+use mailstore::{GroupId, StoreError};
 use sasl::ContentClaims;
 
 use crate::store::AccountStore;
@@ -28,17 +28,19 @@ impl AccountStore {
     }
 
     /// Checks that the leader recently signed this ticket for the caller's account, its presenter and exactly these
-    /// messages.
+    /// messages. Returns the owner's group. The leader has checked the session's standing, which a follower cannot.
     ///
     /// # Errors
     /// [`StoreError::Unauthorized`] for every failure.
-    pub fn check_ticket(&self, caller: &Caller, ticket: &ContentTicket) -> Result<(), StoreError> {
+    pub fn check_ticket(&self, caller: &Caller, ticket: &ContentTicket) -> Result<GroupId, StoreError> {
+        self.mark_user();
+        self.session(caller)?;
         let now = self.steady_now();
         let claims = self.tokens().ticket(&ticket.signed, &caller.presenter, now);
         let claims = claims.ok_or(StoreError::Unauthorized)?;
         let own = claims.account == caller.owner;
         if own && claims.digest == digest(ticket.messages.iter().copied()) {
-            return Ok(());
+            return Ok(self.group_of(caller.owner));
         }
         Err(StoreError::Unauthorized)
     }

@@ -35,12 +35,7 @@ impl Kicks {
 
     /// Returns whether a kick concerns the session with a token of this time. A later login is not concerned.
     pub(super) fn concern(&self, account: AccountId, session: SessionId, issued: Timestamp) -> bool {
-        self.name(account, session) || self.last.get(&(account, None)) >= Some(&issued)
-    }
-
-    /// Returns whether a kick names this very session.
-    pub(super) fn name(&self, account: AccountId, session: SessionId) -> bool {
-        self.last.contains_key(&(account, Some(session)))
+        self.last.contains_key(&(account, Some(session))) || self.last.get(&(account, None)) >= Some(&issued)
     }
 }
 

@@ -27,7 +27,7 @@ impl ImapSieve {
         program: FilterProgram,
     ) -> BoxFuture<'a, Result<FilterResult, StoreError>> {
         Box::pin(async move {
-            self.store.authorise(caller, Right::Change)?;
+            self.store.authorise(caller, Right::Change).await?;
             if request.session != caller.session {
                 return Err(StoreError::Unauthorized);
             }

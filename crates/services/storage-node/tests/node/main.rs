@@ -21,6 +21,7 @@ mod customer_model;
 mod customers;
 mod delivery;
 mod domains;
+mod ended_sessions;
 mod expiry;
 mod external_credentials;
 mod failed_actions;

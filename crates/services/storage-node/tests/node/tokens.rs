@@ -216,42 +216,6 @@ async fn kick_succeeds_without_one_node_and_outlasts_restarts() {
     assert!(router.session_notices(&later.caller).await.is_ok());
 }
 
-/// Regression: only the registration checked the token's version, so pipelined commands were still served.
-#[tokio::test(start_paused = true)]
-async fn ended_session_is_not_served_before_it_registers_again() {
-    for cause in ["kick", "kick of one", "suspension"] {
-        let mut world = three_nodes().await;
-        world.add_account(DEMO, PASSWORD).await.expect("an account");
-        let session = world.session(DEMO, PASSWORD).await.expect("a login");
-        let leader = leader(&world);
-        world.kill(&leader).await;
-        world.boot(&leader).await.expect("the node restarts");
-        let (router, demo) = (world.router(), by_address(DEMO));
-        assert!(router.mailbox_tree(&session.caller).await.is_ok());
-        match cause {
-            "suspension" => router.account_suspend(&demo, true).await.expect("suspended"),
-            _ => {
-                let only = (cause == "kick of one").then_some(session.caller.session);
-                assert_eq!(router.session_kick(&demo, only).await, Ok(0));
-            }
-        }
-        let refused = Some(StoreError::Unauthorized);
-        assert_eq!(
-            router.mailbox_tree(&session.caller).await.err(),
-            refused,
-            "{cause}"
-        );
-        // The followers have learned of it too.
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        world.kill(&self::leader(&world)).await;
-        assert_eq!(
-            router.mailbox_tree(&session.caller).await.err(),
-            refused,
-            "{cause}"
-        );
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn kick_fails_while_the_account_has_no_quorum() {
     let mut world = three_nodes().await;
