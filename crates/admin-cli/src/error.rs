@@ -46,7 +46,9 @@ pub enum CliError {
         exit: Exit,
     },
     /// The account has no session with this ID.
-    #[error("{account} has no session {session}; see `facteur session list {account}`")]
+    #[error(
+        "{account} has no session {session}, unless it is between two leaders, in which case it ends too; see `facteur session list {account}`"
+    )]
     NoSuchSession {
         /// The account as given on the command line.
         account: String,
