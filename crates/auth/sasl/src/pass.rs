@@ -20,6 +20,9 @@ const PASS_LIFETIME: Duration = Duration::from_secs(60);
 
 /// First byte of a pass; see `ticket.rs`.
 const KIND: u8 = 0xc2;
+/// Bits of a pass's flags.
+const IS_ENTITLED: u8 = 1;
+const HAS_VERSION: u8 = 2;
 
 /// The claims in a pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub struct PassClaims {
     pub expires: Timestamp,
     /// When the user logged in at the issuer of their token. Nodes before feature level 13 refuse a pass that has it.
     pub authenticated: Option<Timestamp>,
+    /// The version of an entitled user's credentials. Nodes before feature level 14 must not be sent a pass that has it.
+    pub credentials_version: Option<u64>,
 }
 
 impl PassClaims {
@@ -49,6 +54,7 @@ impl PassClaims {
             audience: truncate_text(audience),
             expires: after(issued, PASS_LIFETIME),
             authenticated: None,
+            credentials_version: None,
         }
     }
 
@@ -65,10 +71,14 @@ impl TokenSigner {
         let mut body = vec![KIND];
         body.put_u32(self.id().0);
         body.put_u64(claims.expires.0);
-        body.put_u8(u8::from(claims.is_entitled));
+        let has_version = claims.credentials_version.map_or(0, |_| HAS_VERSION);
+        body.put_u8(if claims.is_entitled { IS_ENTITLED } else { 0 } | has_version);
         put_text(&mut body, &claims.audience);
         put_address(&mut body, Some(&claims.user));
         put_address(&mut body, claims.acts_for.as_ref());
+        if let Some(version) = claims.credentials_version {
+            body.put_u64(version);
+        }
         if let Some(time) = claims.authenticated {
             body.put_u64(time.0);
         }
@@ -93,12 +103,17 @@ impl KeyRing {
 }
 
 fn decode(reader: &mut Reader<'_>) -> Option<PassClaims> {
+    let (expires, flags) = (Timestamp(reader.u64()?), reader.u8()?);
     let claims = PassClaims {
-        expires: Timestamp(reader.u64()?),
-        is_entitled: reader.u8()? == 1,
+        expires,
+        is_entitled: flags & IS_ENTITLED != 0,
         audience: text(reader)?,
         user: optional_address(reader)??,
         acts_for: optional_address(reader)?,
+        credentials_version: match flags & HAS_VERSION {
+            0 => None,
+            _ => Some(reader.u64()?),
+        },
         authenticated: reader.u64().map(Timestamp),
     };
     reader.is_empty().then_some(claims)
@@ -136,6 +151,23 @@ mod tests {
             Err(TokenError::Expired)
         );
         assert_eq!(ring.verify_pass(&pass, "proxy-2", NOW), Err(TokenError::Audience));
+    }
+
+    #[test]
+    fn optional_claims_survive_in_every_combination() {
+        let (signer, ring, claims) = parts();
+        for (is_entitled, credentials_version) in [(false, None), (true, None), (true, Some(7))] {
+            for authenticated in [None, Some(NOW)] {
+                let claims = PassClaims {
+                    is_entitled,
+                    authenticated,
+                    credentials_version,
+                    ..claims.clone()
+                };
+                let pass = signer.mint_pass(&claims);
+                assert_eq!(ring.verify_pass(&pass, "proxy-1", NOW), Ok(claims));
+            }
+        }
     }
 
     #[test]

@@ -55,6 +55,8 @@ pub struct SessionClaims {
     pub credentials_version: u64,
     /// The master user who logged in to the account, if not its owner.
     pub master: Option<Address>,
+    /// The version of the master user's credentials. Nodes before feature level 14 refuse a token that has it.
+    pub master_version: Option<u64>,
     /// The app password that authenticated the session.
     pub app_password: Option<AppPasswordNumber>,
     /// Whether the account belongs to a submission server, which may fetch URLAUTH URLs issued for submission.
@@ -89,6 +91,7 @@ impl SessionClaims {
             peer: String::new(),
             credentials_version: 0,
             master: None,
+            master_version: None,
             app_password: None,
             submits: false,
             passthrough: None,
@@ -129,6 +132,9 @@ impl SessionClaims {
         if let Some(passthrough) = &self.passthrough {
             put_address(&mut token, Some(&passthrough.address));
             put_text(&mut token, passthrough.server.as_str());
+        }
+        if let Some(version) = self.master.as_ref().and(self.master_version) {
+            token.put_u64(version);
         }
         if let Some(number) = self.app_password {
             token.put_u32(number.0);
@@ -326,6 +332,8 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
         }),
         _ => None,
     };
+    // The number of an app password alone is too short to be read as this.
+    let master_version = reader.u64();
     let app_password = match reader.is_empty() {
         true => None,
         false => Some(AppPasswordNumber(reader.u32()?)),
@@ -338,6 +346,7 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
         peer,
         credentials_version,
         master,
+        master_version,
         app_password,
         submits: version == SUBMISSION_VERSION,
         passthrough,
@@ -395,12 +404,15 @@ mod tests {
                 ..claims()
             };
             for app_password in [None, Some(AppPasswordNumber(3))] {
-                let claims = SessionClaims {
-                    app_password,
-                    ..claims.clone()
-                };
-                let token = signer.mint(&claims);
-                assert_eq!(ring(&[&signer]).verify(&token, "proxy-1", NOW), Ok(claims));
+                for master_version in [None, claims.master.as_ref().map(|_| 9)] {
+                    let claims = SessionClaims {
+                        master_version,
+                        app_password,
+                        ..claims.clone()
+                    };
+                    let token = signer.mint(&claims);
+                    assert_eq!(ring(&[&signer]).verify(&token, "proxy-1", NOW), Ok(claims));
+                }
             }
         }
     }

@@ -47,7 +47,7 @@ pub use mail_log::MailEvent;
 pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
 pub use propose::Proposal;
-pub use sessions::{Entitlement, SessionLimits, SessionRegistry, SessionShare};
+pub use sessions::{Entitlement, Master, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;
 pub use upload_budget::UploadBudget;

@@ -19,13 +19,13 @@ use mailstore::time::Timestamp;
 use sasl::TOKEN_LIFETIME;
 // Not tokio's channel, which preallocates 32 notices: 2 KiB per idle session.
 use futures::channel::mpsc;
-use mailstore::address::Address;
 use mailstore::login::AppPasswordNumber;
 use mailstore::ports::{BoxStream, LoginLimit, SessionInfo, SessionNotice};
 use mailstore::{AccountId, SessionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
+pub use masters::Master;
 pub use share::SessionShare;
 
 /// Maximum number of queued notices per session. A session that does not consume them is ended.
@@ -74,7 +74,7 @@ struct State {
     sessions: BTreeMap<SessionId, Registered>,
     accounts: BTreeMap<AccountId, BTreeSet<SessionId>>,
     /// Number of sessions of each master user.
-    masters: BTreeMap<Address, usize>,
+    masters: BTreeMap<Master, usize>,
     /// Number of notice streams opened so far.
     streams: u64,
 }
@@ -85,7 +85,7 @@ pub struct Entitlement {
     /// The version of the account's credentials.
     pub credentials_version: u64,
     /// The master user who logged in, if it was not the owner.
-    pub master: Option<Address>,
+    pub master: Option<Master>,
     /// The app password that was used.
     pub app_password: Option<AppPasswordNumber>,
 }
@@ -252,6 +252,11 @@ impl SessionRegistry {
         self.kicks.read().concern(account, session, issued)
     }
 
+    /// Returns whether a remembered kick names this very session.
+    pub(crate) fn was_kicked_alone(&self, account: AccountId, session: SessionId) -> bool {
+        self.kicks.read().names(account, session)
+    }
+
     /// Ends the sessions of an account that authenticated with credentials older than this version, and bars them from
     /// registering again.
     pub fn end_outdated(&self, account: AccountId, credentials_version: u64) {
@@ -346,7 +351,7 @@ impl State {
     fn insert(&mut self, info: SessionInfo, entitlement: Entitlement, since: Instant) {
         let sessions = self.accounts.entry(info.account).or_default();
         let is_new = sessions.insert(info.session);
-        if let Some(master) = info.master.clone().filter(|_| is_new) {
+        if let Some(master) = entitlement.master.clone().filter(|_| is_new) {
             *self.masters.entry(master).or_default() += 1;
         }
         let registered = Registered {
@@ -421,7 +426,7 @@ impl State {
 
     fn remove(&mut self, session: SessionId) -> Option<Registered> {
         let registered = self.sessions.remove(&session)?;
-        if let Some(master) = &registered.info.master {
+        if let Some(master) = &registered.entitlement.master {
             self.uncount(master);
         }
         if let Some(sessions) = self.accounts.get_mut(&registered.info.account) {

@@ -66,7 +66,8 @@ impl Tokens {
         let claims = claims.with_client(&info.protocol, &info.peer);
         let claims = SessionClaims {
             credentials_version: entitlement.credentials_version,
-            master: entitlement.master.clone(),
+            master: entitlement.master.as_ref().map(|master| master.address.clone()),
+            master_version: entitlement.master.as_ref().and_then(|master| master.version),
             app_password: entitlement.app_password,
             submits,
             passthrough: info.backend.clone().map(|server| PassthroughClaims {

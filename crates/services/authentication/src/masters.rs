@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use account_store::Master;
 use futures::future::BoxFuture;
 use mailstore::account::AccountState;
 use mailstore::address::Address;
@@ -16,35 +17,52 @@ use crate::authenticator::Authenticator;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Authenticator {
-    /// Ends the sessions of master users who are suspended or removed, or whose password has changed. Never returns.
+    /// Ends the sessions of master users who are suspended, removed or kicked, or whose password has changed. Never returns.
     pub fn watch_masters<'a>(&'a self, accounts: &'a dyn Administration) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let mut versions = BTreeMap::new();
+            // For the sessions without a version, the one that this node saw first.
+            let mut assumed = BTreeMap::new();
             loop {
                 let masters = self.store.sessions().masters();
-                versions.retain(|master, _| masters.contains(master));
+                assumed.retain(|master, _| masters.contains(master));
                 if masters.is_empty() {
                     self.master_admitted.notified().await;
                     continue;
                 }
-                for master in masters {
-                    // While the account is unavailable, nobody can suspend it either.
-                    let Ok(version) = self.master_version(accounts, &master).await else {
-                        continue;
-                    };
-                    let before = versions.insert(master.clone(), version);
-                    if version.is_none() || before.is_some_and(|before| before != version) {
-                        let sessions = self.store.sessions().kick_master(&master);
-                        tracing::info!(
-                            sessions,
-                            "ended the sessions of a master user whose account has changed"
-                        );
-                        versions.remove(&master);
-                    }
+                for logins in masters.chunk_by(|one, other| one.address == other.address) {
+                    self.check_master(accounts, logins, &mut assumed).await;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
+    }
+
+    /// Ends the outdated ones of a master user's logins.
+    async fn check_master(
+        &self,
+        accounts: &dyn Administration,
+        logins: &[Master],
+        assumed: &mut BTreeMap<Master, u64>,
+    ) {
+        let Some(first) = logins.first() else { return };
+        // While the account is unavailable, nobody can suspend it either.
+        let Ok(current) = self.master_version(accounts, &first.address).await else {
+            return;
+        };
+        for master in logins {
+            let may_stay = current.is_some_and(|current| {
+                let assume = || *assumed.entry(master.clone()).or_insert(current);
+                master.version.unwrap_or_else(assume) >= current
+            });
+            if !may_stay {
+                let sessions = self.store.sessions().kick_master(master);
+                tracing::info!(
+                    sessions,
+                    "ended the sessions of a master user whose account has changed"
+                );
+                assumed.remove(master);
+            }
+        }
     }
 
     /// Returns the version of a master user's credentials, or `None` if they may not log in.

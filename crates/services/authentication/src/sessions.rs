@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use account_store::{Entitlement, SessionShare, Standing};
+use account_store::{Entitlement, Master, SessionShare, Standing};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -162,7 +162,10 @@ impl Authenticator {
         };
         let entitlement = Entitlement {
             credentials_version,
-            master: claims.master,
+            master: claims.master.map(|address| Master {
+                address,
+                version: claims.master_version,
+            }),
             app_password: claims.app_password,
         };
         self.store

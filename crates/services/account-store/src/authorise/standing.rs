@@ -1,10 +1,10 @@
 //! Compares a session's token with its account. A token stays valid for minutes after a kick, a suspension or a new password, and
 //! the session's proxy may not have heard of that yet.
 
-use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
 use mailstore::login::{AppPassword, AppPasswordNumber};
 use mailstore::ports::Caller;
+use mailstore::{AccountId, StoreError};
 use sasl::SessionClaims;
 
 use super::lookup::User;
@@ -52,32 +52,44 @@ impl AccountStore {
         if self.sessions().is_subscribed(caller.session) {
             return Ok(());
         }
-        let is_admitted = Box::pin(self.is_admitted(caller, claims)).await?;
-        // A kick has looked at every registered session, so one that is left has logged in later.
-        let is_kicked = self
-            .sessions()
-            .was_kicked(caller.actor, caller.session, claims.issued)
-            && !self.sessions().contains(caller.session);
-        if is_admitted && !is_kicked {
-            return Ok(());
+        let is_admitted = match caller.owner == caller.actor {
+            true => Box::pin(self.admits_owner(claims)).await?,
+            false => Box::pin(self.admits_visitor(caller.owner, claims)).await?,
+        };
+        if !is_admitted {
+            tracing::debug!(account = %caller.actor, "refusing a call of a session that has ended");
+            return Err(StoreError::Unauthorized);
         }
-        tracing::debug!(account = %caller.actor, "refusing a call of a session that has ended");
-        Err(StoreError::Unauthorized)
+        Ok(())
     }
 
-    async fn is_admitted(&self, caller: &Caller, claims: &SessionClaims) -> Result<bool, StoreError> {
-        if caller.owner == caller.actor {
-            let standing = self.read_account(caller.actor, |rows| {
-                Ok(Standing::of(
-                    &tables::account(rows)?,
-                    &tables::app_passwords(rows)?,
-                ))
-            });
-            return Ok(standing.await?.admits(claims));
+    async fn admits_owner(&self, claims: &SessionClaims) -> Result<bool, StoreError> {
+        let standing = self.read_account(claims.account, |rows| {
+            Ok(Standing::of(
+                &tables::account(rows)?,
+                &tables::app_passwords(rows)?,
+            ))
+        });
+        let (standing, sessions) = (standing.await?, self.sessions());
+        // A kick has looked at every registered session, so one that is left has logged in later.
+        let is_kicked = sessions.was_kicked(claims.account, claims.session, claims.issued)
+            && !sessions.contains(claims.session);
+        Ok(standing.admits(claims) && !is_kicked)
+    }
+
+    async fn admits_visitor(&self, owner: AccountId, claims: &SessionClaims) -> Result<bool, StoreError> {
+        let sessions = self.sessions();
+        if sessions.was_kicked_alone(claims.account, claims.session) {
+            return Ok(false);
         }
+        // The token's time is that of another node's clock, so a kick only makes the cached account suspect. Nor does that account
+        // decide a refusal, because it may be older than the token.
+        let is_suspect = sessions.was_kicked(claims.account, claims.session, claims.issued);
         let admits = |user: &User| user.standing.admits(claims);
-        // A cached account may be older than the token, so it never decides a refusal.
-        let user = self.while_leading(caller.owner, self.look_up(caller.actor, admits));
-        Ok(user.await?.is_some_and(|user| admits(&user)))
+        let user = self.look_up(claims.account, |cached| !is_suspect && admits(cached));
+        Ok(self
+            .while_leading(owner, user)
+            .await?
+            .is_some_and(|user| admits(&user)))
     }
 }

@@ -35,7 +35,12 @@ impl Kicks {
 
     /// Returns whether a kick concerns the session with a token of this time. A later login is not concerned.
     pub(super) fn concern(&self, account: AccountId, session: SessionId, issued: Timestamp) -> bool {
-        self.last.contains_key(&(account, Some(session))) || self.last.get(&(account, None)) >= Some(&issued)
+        self.names(account, session) || self.last.get(&(account, None)) >= Some(&issued)
+    }
+
+    /// Returns whether a kick names this very session.
+    pub(super) fn names(&self, account: AccountId, session: SessionId) -> bool {
+        self.last.contains_key(&(account, Some(session)))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use account_store::Entitlement;
+use account_store::{Entitlement, Master};
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::account::AccountState;
@@ -80,7 +80,7 @@ impl PendingLogin<'_> {
             )));
         }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
-            return self.act_for_another(additional);
+            return self.act_for_another(account.credentials_version, additional);
         }
         let backend = account
             .active_backend(self.authenticator.store.steady_now())?
@@ -96,7 +96,10 @@ impl PendingLogin<'_> {
             account: account.id,
             address: account.address.clone(),
             credentials_version: account.credentials_version,
-            master: self.claims.acts_for.as_ref().map(|_| self.claims.user.clone()),
+            master: self.claims.acts_for.as_ref().map(|_| Master {
+                address: self.claims.user.clone(),
+                version: self.claims.credentials_version,
+            }),
             app_password: self.app_password,
             backend,
         };
@@ -114,7 +117,11 @@ impl PendingLogin<'_> {
     }
 
     /// Hands a master user off to the requested account. Refuses all other users.
-    fn act_for_another(mut self, additional: Option<Bytes>) -> Result<SaslOutcome, StoreError> {
+    fn act_for_another(
+        mut self,
+        credentials_version: u64,
+        additional: Option<Bytes>,
+    ) -> Result<SaslOutcome, StoreError> {
         let is_master = self.authenticator.options.masters.contains(&self.claims.user);
         if !is_master || Protocols::manages_credentials(self.request.protocol) {
             return Ok(refused(self.request));
@@ -129,6 +136,8 @@ impl PendingLogin<'_> {
             return Ok(SaslOutcome::Failure(LoginFailure::Unavailable));
         }
         self.claims.is_entitled = true;
+        self.claims.credentials_version =
+            (understood >= FeatureLevel::CONSOLE).then_some(credentials_version);
         Ok(self.hand_off(additional))
     }
 
@@ -149,7 +158,7 @@ pub(super) struct SessionIdentity {
     /// The version of the credentials that were verified.
     pub(super) credentials_version: u64,
     /// The master user who logged in, if it was not the owner.
-    pub(super) master: Option<Address>,
+    pub(super) master: Option<Master>,
     /// The app password that was used.
     pub(super) app_password: Option<AppPasswordNumber>,
     /// The user's backend, for a passthrough session.
@@ -165,6 +174,7 @@ impl SessionIdentity {
         additional: Option<Bytes>,
     ) -> SaslOutcome {
         let session = SessionId(random(authenticator.store.environment()));
+        let master = self.master.as_ref().map(|master| master.address.clone());
         let info = SessionInfo {
             session,
             account: self.account,
@@ -174,11 +184,11 @@ impl SessionIdentity {
             proxy: request.proxy.to_string(),
             since: authenticator.store.steady_now(),
             backend: self.backend.clone(),
-            master: self.master.clone(),
+            master: master.clone(),
         };
         let entitlement = Entitlement {
             credentials_version: self.credentials_version,
-            master: self.master.clone(),
+            master: self.master,
             app_password: self.app_password,
         };
         let token = authenticator.mint_token(&info, &entitlement);
@@ -189,7 +199,7 @@ impl SessionIdentity {
         if let Err(limit) = registered {
             return SaslOutcome::Failure(LoginFailure::TooManySessions(limit));
         }
-        if self.master.is_some() {
+        if master.is_some() {
             authenticator.master_admitted.notify_one();
         }
         let login = Login {
@@ -199,7 +209,7 @@ impl SessionIdentity {
             session,
             token,
             proxy: request.proxy.clone(),
-            master: self.master,
+            master,
             backend: self.backend,
         };
         SaslOutcome::Success { login, additional }

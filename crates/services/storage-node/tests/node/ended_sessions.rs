@@ -166,10 +166,20 @@ async fn shared_mailboxes_close_too() {
             assert_eq!(router.quota(&caller).await.err(), None, "{second_leader}");
             caller
         };
+        let clock = &world.machine("node-1").environment;
+        clock.set_clock_forward(Duration::from_secs(2));
+        // The node's steady clock follows slowly.
+        tokio::time::sleep(Duration::from_mins(1)).await;
         let kicked = visit(PASSWORD).await;
         router.session_kick(&bob, None).await.expect("kicked");
         assert_eq!(router.quota(&kicked).await.err(), REFUSED, "{second_leader}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        // Regression: a login just after the kick, by a slower clock, counted as kicked.
+        let alone = visit(PASSWORD).await;
+        router
+            .session_kick(&bob, Some(alone.session))
+            .await
+            .expect("kicked");
+        assert_eq!(router.quota(&alone).await.err(), REFUSED, "{second_leader}");
         // The owner's leader still remembers the account as it was without this password.
         let password = router.app_password_add(&bob, phone(), Protocols::ALL).await;
         let revoked = visit(&password.expect("an app password")).await;

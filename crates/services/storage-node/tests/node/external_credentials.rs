@@ -13,7 +13,7 @@ use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command};
 use mailstore::ports::{
     AccessTokenFault, Administration, Authentication, Caller, ClientCertificate, Login, LoginFailure,
-    LoginLimit, LoginRequest, SaslOutcome, SecretChange, SessionNotice, SupportAdministration,
+    LoginLimit, LoginRequest, Mail, SaslOutcome, SecretChange, SessionNotice, SupportAdministration,
 };
 use mailstore::time::Timestamp;
 use mailstore::{Reply, StoreError};
@@ -275,6 +275,37 @@ async fn tokens_carry_master_user_once_all_nodes_support_it() {
         let token = login.expect("a login").token;
         let mut parts = token.windows(ADMIN.len());
         assert_eq!(parts.any(|part| part == ADMIN.as_bytes()), is_named, "{level:?}");
+    }
+}
+
+/// Regression: the next leader took the master's new credentials for those of the session.
+#[tokio::test(start_paused = true)]
+async fn master_session_between_two_leaders_follows_the_masters_account() {
+    let admin = by_address(ADMIN);
+    for cause in ["none", "kick", "password"] {
+        let mut world = world(1).await;
+        let caller = session_of(&world, DEMO, ADMIN).await.caller;
+        world.kill("node-1").await;
+        world.boot("node-1").await.expect("the node restarts");
+        let router = world.router();
+        let changed = match cause {
+            "kick" => router.session_kick(&admin, None).await.map(drop),
+            "password" => {
+                router
+                    .account_set_secret(&admin, SecretChange::password(PASSWORD))
+                    .await
+            }
+            _ => Ok(()),
+        };
+        changed.expect("changed");
+        let later = session_of(&world, DEMO, ADMIN).await.caller;
+        let _notices = router.session_notices(&caller).await.expect("notices");
+        world
+            .with_maintenance(tokio::time::sleep(Duration::from_secs(5)))
+            .await;
+        let expected = (cause != "none").then_some(StoreError::Unauthorized);
+        assert_eq!(router.mailbox_tree(&caller).await.err(), expected, "{cause}");
+        assert!(router.mailbox_tree(&later).await.is_ok(), "{cause}");
     }
 }
 
