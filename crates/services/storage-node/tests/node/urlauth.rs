@@ -74,7 +74,7 @@ async fn read(session: &Session, owner: AccountId, (link, token): (&UrlAuth, &By
 #[tokio::test(start_paused = true)]
 async fn url_grants_one_message_to_its_audience() {
     for machines in [1, 3] {
-        let (_world, sessions) = world(machines).await;
+        let (world, sessions) = world(machines).await;
         let [owner, friend, _] = &sessions;
         let account = owner.caller.actor;
         for (audience, expected) in [
@@ -89,7 +89,10 @@ async fn url_grants_one_message_to_its_audience() {
                 .await
                 .expect("signed");
             for (session, may_read) in sessions.iter().zip(expected) {
-                let found = read(session, account, (&link, &token)).await;
+                // The owner's leader needs its router to look up the reader's account.
+                let found = world
+                    .with_maintenance(read(session, account, (&link, &token)))
+                    .await;
                 assert_eq!(found, may_read.then(|| mail("one", "text")), "{audience:?}");
             }
         }
