@@ -8,12 +8,13 @@ use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{Administration, Caller, Mail};
 use mailstore::{GroupId, StoreError};
 use rpc::GroupControl;
-use simulation::{Session, World, WorldOptions};
+use simulation::{Session, World};
 
 use crate::login::set_password;
 use crate::sharing_fixture::{ADA, TwoUsers};
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, by_address, leader_of, name};
+use crate::tokens::three_nodes;
 
 const REFUSED: Option<StoreError> = Some(StoreError::Unauthorized);
 
@@ -49,10 +50,10 @@ async fn log_in_phone(world: &World) -> Session {
 async fn end(world: &World, session: &Session, cause: Cause) {
     let (router, demo) = (world.router(), by_address(DEMO));
     let ended = match cause {
-        Cause::Kick => router.session_kick(&demo, None).await.map(drop),
-        Cause::KickOfOne => {
-            let only = Some(session.caller.session);
-            router.session_kick(&demo, only).await.map(drop)
+        Cause::Kick | Cause::KickOfOne => {
+            let only = (cause == Cause::KickOfOne).then_some(session.caller.session);
+            assert_eq!(router.session_kick(&demo, only).await, Ok(0));
+            Ok(())
         }
         Cause::Suspension => router.account_suspend(&demo, true).await,
         Cause::NewPassword => {
@@ -67,12 +68,7 @@ async fn end(world: &World, session: &Session, cause: Cause) {
 
 /// Returns a session that no node has registered, and that is still served.
 async fn between_two_leaders() -> (World, Session) {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 1,
-        ..WorldOptions::single(1)
-    });
-    world.boot_all().await.expect("the nodes boot");
+    let mut world = three_nodes().await;
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let mut session = log_in_phone(&world).await;
     let leader = leader_of(&world, GroupId(1)).expect("a leader");

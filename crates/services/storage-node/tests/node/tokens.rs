@@ -6,13 +6,12 @@ use futures::StreamExt;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
 use mailstore::ports::{AccountSelector, Administration, Authentication, Caller, Mail, SessionNotice};
 use mailstore::{GroupId, Rejection, RequestId, SessionId, StoreError};
-use replicas::Replication;
 use simulation::{World, WorldOptions};
 use storage_node::SessionShare;
 
-use crate::support::{DEMO, PASSWORD, by_address, inbox, name, world};
+use crate::support::{DEMO, PASSWORD, by_address, inbox, leader_of, name, world};
 
-async fn three_nodes() -> World {
+pub(crate) async fn three_nodes() -> World {
     let mut world = World::new(&WorldOptions {
         machines: 3,
         groups: 1,
@@ -20,15 +19,6 @@ async fn three_nodes() -> World {
     });
     world.boot_all().await.expect("the nodes boot");
     world
-}
-
-fn leader(world: &World) -> String {
-    let leads = |name: &&String| {
-        world
-            .running(name)
-            .is_some_and(|running| running.replicas.leads(GroupId(1)))
-    };
-    world.names().iter().find(leads).expect("a leader").clone()
 }
 
 #[tokio::test(start_paused = true)]
@@ -176,7 +166,7 @@ async fn kick_reaches_a_session_between_two_leaders() {
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
         let other = world.session(DEMO, PASSWORD).await.expect("a login");
-        let leader = leader(&world);
+        let leader = leader_of(&world, GroupId(1)).expect("a leader");
         world.kill(&leader).await;
         world.boot(&leader).await.expect("the node restarts");
         let router = world.router();
@@ -202,7 +192,7 @@ async fn kick_succeeds_without_one_node_and_outlasts_restarts() {
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let kicked = world.session(DEMO, PASSWORD).await.expect("a login");
     let names = world.names().to_vec();
-    let leader = leader(&world);
+    let leader = leader_of(&world, GroupId(1)).expect("a leader");
     world.kill(&leader).await;
     assert_eq!(world.router().session_kick(&by_address(DEMO), None).await, Ok(0));
     let later = world.session(DEMO, PASSWORD).await.expect("a login");
