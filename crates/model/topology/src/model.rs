@@ -80,8 +80,8 @@ impl FeatureLevel {
     /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, ordered lists of accounts, and
     /// replicated kicks.
     pub const CONSOLE: Self = Self::PLACEMENT;
-    /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::PLACEMENT;
+    /// The highest level that this version supports. It is the level of version 0.5.0.
+    pub const NEWEST: Self = Self(15);
 }
 
 /// The nodes, groups and slots of a cluster.
