@@ -281,3 +281,28 @@ tests:
           - value: 11
       - expr: ALERTS{job="a"}
         eval_time: 1m45s
+
+  - name: BackgroundJobFailing ignores the last sample of a node that has stopped
+    interval: 15s
+    input_series:
+      - series: facteur_telemetry_export_interval_seconds{job="a", instance="s1", otel_scope_name="other"}
+        values: 15x12
+      - series: facteur_job_failing_seconds{job="a", instance="s1", name="sweep"}
+        values: 600x12
+      - series: facteur_telemetry_export_interval_seconds{job="a", instance="s2", otel_scope_name="other"}
+        values: 15x4
+      - series: facteur_job_failing_seconds{job="a", instance="s2", name="sweep"}
+        values: 600x4
+    promql_expr_test:
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - labels: '{instance="s1", name="sweep"}'
+            value: 1
+          - labels: '{instance="s2", name="sweep"}'
+            value: 1
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{instance="s1", name="sweep"}'
+            value: 1

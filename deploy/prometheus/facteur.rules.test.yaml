@@ -618,6 +618,130 @@ tests:
       - expr: ALERTS{alertname="CatchUpPending"}
         eval_time: 76m
 
+  - name: BackgroundJobFailing fires for each node and job after ten minutes, and resolves with a success
+    interval: 1m
+    input_series:
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="sweep"}
+        values: 0+60x14 0x5
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="splits"}
+        values: 0+60x20
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="leaders"}
+        values: 0+60x9 0+60x9 0
+      - series: facteur_job_failing_seconds{job="facteur", instance="s2", name="sweep"}
+        values: 0+60x14 0x5
+      - series: facteur_job_failing_seconds{job="facteur", instance="s2", name="splits"}
+        values: 0x20
+    promql_expr_test:
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{instance="s1", name="sweep"}'
+            value: 1
+          - labels: '{instance="s1", name="splits"}'
+            value: 1
+          - labels: '{instance="s2", name="sweep"}'
+            value: 1
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{instance="s1", name="splits"}'
+            value: 1
+
+  - name: BackgroundJobFailing leaves a node's backup jobs to BackupFailing, until ten minutes after the repair
+    interval: 1m
+    input_series:
+      - series: facteur_backup_healthy{job="facteur", instance="s1"}
+        values: 0x14 1x15
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="backup_log"}
+        values: 0+60x16 0x13
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="catch_up"}
+        values: 0+60x30
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="offload_runs"}
+        values: 0+60x30
+      - series: facteur_backup_healthy{job="facteur", instance="s2"}
+        values: 1x30
+      - series: facteur_backup_healthy{job="other", instance="s2"}
+        values: 0x30
+      - series: facteur_job_failing_seconds{job="facteur", instance="s2", name="backup_comparison"}
+        values: 0+60x30
+    promql_expr_test:
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - labels: '{instance="s1", name="offload_runs"}'
+            value: 1
+          - labels: '{instance="s2", name="backup_comparison"}'
+            value: 1
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - labels: '{instance="s1", name="offload_runs"}'
+            value: 1
+          - labels: '{instance="s2", name="backup_comparison"}'
+            value: 1
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 26m
+        exp_samples:
+          - labels: '{instance="s1", name="catch_up"}'
+            value: 1
+          - labels: '{instance="s1", name="offload_runs"}'
+            value: 1
+          - labels: '{instance="s2", name="backup_comparison"}'
+            value: 1
+
+  - name: BackgroundJobFailing leaves a pending catch-up to CatchUpPending
+    interval: 1m
+    input_series:
+      - series: facteur_backup_catch_up_pending{job="facteur", instance="s1"}
+        values: 1x30
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="catch_up"}
+        values: 0+60x30
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="backup_comparison"}
+        values: 0+60x30
+      - series: facteur_backup_catch_up_pending{job="other", instance="s2"}
+        values: 0x30
+      - series: facteur_job_failing_seconds{job="other", instance="s2", name="catch_up"}
+        values: 0+60x30
+    promql_expr_test:
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - labels: '{instance="s1", name="backup_comparison"}'
+            value: 1
+          - labels: '{instance="s2", name="catch_up"}'
+            value: 1
+
+  - name: BackgroundJobFailing leaves a node's offload jobs to OffloadFailing
+    interval: 1m
+    input_series:
+      - series: facteur_offload_healthy{job="facteur", instance="s1"}
+        values: 0x14 1x15
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="offload_runs"}
+        values: 0+60x19 0x10
+      - series: facteur_job_failing_seconds{job="facteur", instance="s1", name="sweep"}
+        values: 0+60x30
+      - series: facteur_offload_healthy{job="facteur", instance="s2"}
+        values: 1x30
+      - series: facteur_job_failing_seconds{job="facteur", instance="s2", name="offload_cache_trim"}
+        values: 0+60x30
+    promql_expr_test:
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - labels: '{instance="s1", name="sweep"}'
+            value: 1
+          - labels: '{instance="s2", name="offload_cache_trim"}'
+            value: 1
+      - expr: count by (instance, name) (ALERTS{alertname="BackgroundJobFailing", alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - labels: '{instance="s1", name="sweep"}'
+            value: 1
+          - labels: '{instance="s2", name="offload_cache_trim"}'
+            value: 1
+
   - name: RestartBlocked fires after half an hour, but not during an edit
     interval: 1m
     input_series:

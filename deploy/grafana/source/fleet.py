@@ -19,6 +19,7 @@ from queries import (
     waits,
     while_serving,
     with_names,
+    with_tasks,
 )
 
 ALERTS = (
@@ -65,6 +66,7 @@ ALERTS = (
     "OffloadFailing",
     "OffloadedMailUnreadable",
     "ProcessRestarts",
+    "BackgroundJobFailing",
     "RestartBlocked",
     "MemoryNearBudget",
     "TelemetryExportFailing",
@@ -97,7 +99,7 @@ def alerts() -> str:
         f'alertname=~"NoProxy|NoStorage|NoLeader", {firing}',
     )
     ranked = " or ".join(f"{rank} * ALERTS{{$cluster, {ranks[rank]}}}" for rank in reversed(range(len(ranks))))
-    about = f'label_join({with_names(ranked, "1d")}, "about", "", "peer", "role", "path")'
+    about = f'label_join({with_names(with_tasks(ranked), "1d")}, "about", "", "peer", "role", "path", "task")'
     return f"sort_desc(max by ({', '.join(ALERT_HEADINGS)}) ({about}))"
 
 

@@ -26,6 +26,11 @@ def copied(expression: str, source: str, target: str) -> str:
     return f'label_replace({expression}, "{target}", "$1", "{source}", "(.+)")'
 
 
+def with_tasks(expression: str) -> str:
+    """Renames the label `name` of background jobs to `task`, because `with_names` overwrites it with the process's."""
+    return f'label_replace({copied(expression, "name", "task")}, "name", "", "name", ".+")'
+
+
 def with_names(expression: str, window: str) -> str:
     """Adds the label `who`: the name that a process has had within the window, or else the pod or the address."""
     known = f"last_over_time(facteur_node_info{{$cluster}}[{window}])"

@@ -1,7 +1,7 @@
 """Storage dashboard: Raft leadership, replication, disks, backups and offloading."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate, waits
+from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate, waits, with_tasks
 
 
 def each(metric: str, labels: str = "") -> Query:
@@ -458,9 +458,31 @@ OFFLOADING = Row(
     ),
 )
 
+JOBS = Row(
+    "Background jobs",
+    (
+        Panel(
+            "Failing jobs",
+            "Time from the first to the last of each job's failures in a row. It rises with each retry, until one "
+            "succeeds. BackgroundJobFailing fires at ten minutes, and `facteur doctor` shows the error.",
+            (
+                Query(
+                    f"max by ({PROCESS}, task) ({with_tasks('facteur_job_failing_seconds{$where}')}) > 0",
+                    "{{task}} on " + PROCESS_LEGEND,
+                ),
+            ),
+            unit=Unit.SECONDS,
+            limits=(60, 600),
+            width=24,
+            empty="no job fails",
+            runbooks=("BackgroundJobFailing",),
+        ),
+    ),
+)
+
 DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks, backups and offloading of the storage nodes.",
-    (GROUPS, SAFETY, PLACEMENT, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
+    (GROUPS, SAFETY, PLACEMENT, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING, JOBS),
 )

@@ -39,6 +39,7 @@ NOTHING_TO_SHOW = {
     "storage / Offload health / A": "nothing is offloaded",
     "storage / Offload failures / A": "nothing is offloaded",
     "storage / Encryption backlog / A": "nothing is encrypted",
+    "storage / Failing jobs / A": "no background job fails",
 }
 
 

@@ -53,6 +53,7 @@ ALERTS = {
     "OffloadFailing",
     "OffloadedMailUnreadable",
     "ProcessRestarts",
+    "BackgroundJobFailing",
     "MemoryNearBudget",
     "TelemetryExportFailing",
     "AuditLinesLost",

@@ -842,6 +842,28 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} has started {{ $value }} times in 30 minutes. Each restart drops
             its connections, and the next one may fail.
           runbook_url: docs/runbooks/ProcessRestarts.md
+      # The gauge holds the duration, so the rule needs no `for`. It leaves out what BackupFailing, CatchUpPending and
+      # OffloadFailing cover. The windows let such a job retry after the repair, before this alert takes over.
+      - alert: BackgroundJobFailing
+        expr: >-
+          max by (namespace, job, instance, pod, name) (facteur_job_failing_seconds) >= 600
+          unless on (namespace, job, instance) instance:facteur_process:silent
+          unless on (namespace, job, instance, name) (
+            facteur_job_failing_seconds{name=~"backup_.+|catch_up"}
+            and on (namespace, job, instance) min_over_time(facteur_backup_healthy[10m]) == 0
+            or facteur_job_failing_seconds{name="catch_up"}
+            and on (namespace, job, instance) max_over_time(facteur_backup_catch_up_pending[10m]) > 0
+            or facteur_job_failing_seconds{name=~"offload_.+"}
+            and on (namespace, job, instance) min_over_time(facteur_offload_healthy[10m]) == 0
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "The background job {{ $labels.name }} keeps failing on {{ $labels.instance }}"
+          description: >-
+            On {{ $labels.instance }} {{ $labels.pod }}, every attempt of {{ $labels.name }} has failed for
+            {{ $value | humanizeDuration }}, so its work is delayed. `facteur doctor` shows the last error.
+          runbook_url: docs/runbooks/BackgroundJobFailing.md
       # Anonymous memory only: the page cache fills any limit, and the kernel reclaims it.
       - alert: MemoryNearBudget
         expr: >-
