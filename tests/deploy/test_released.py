@@ -9,6 +9,7 @@ mailbox that is offloaded to `bucket`. `tests/released/302eee72-sled.tar.xz` is 
 sled's tables and no encryption, so its bodies are packed chunks. `tests/released/0d12d52b.tar.xz` is version 0.2.0.
 It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature. `tests/released/489e196d.tar.xz` is
 version 0.3.0, in format 7. It adds a secured account with a sending limit, a history and a removal that can be undone.
+`tests/released/640d03e6.tar.xz` is version 0.4.0, in format 8. It adds an account that has scheduled a message.
 """
 
 import base64
@@ -26,6 +27,7 @@ import ssl
 import subprocess
 import time
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -37,12 +39,17 @@ PASSWORDS = {"anna@example.org": "correct horse 1", "bjørn@example.org": "pass 
 # The secured account. Its mail is not in `expected.json`: it uploaded three messages, and `ticket-1` removed UID 2.
 STOLEN = "stolen@example.org"
 STOLEN_PASSWORD = "mine again at last"
+# The account that has scheduled a message. Only its submission is in `expected.json`.
+LATER = "later@example.org"
+LATER_PASSWORD = "send it next year"
 STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
 START_TIME_MAX = 60
+TEST_TIME_MAX = 3600
 # The releases that wrote backups, and their feature levels.
-LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12, "489e196d": 13}
+LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12, "489e196d": 13, "640d03e6": 14}
 JMAP_RELEASES = [release for release, level in LEVELS.items() if level >= 12]
 SUPPORT_RELEASES = [release for release, level in LEVELS.items() if level >= 13]
+SCHEDULING_RELEASES = [release for release, level in LEVELS.items() if level >= 14]
 
 
 def free_port() -> int:
@@ -141,7 +148,7 @@ def check_mail(port: int, old: dict[str, Any], *, restored: bool = False) -> Non
         return re.sub(r"(UIDNEXT|HIGHESTMODSEQ|MAILBOXID) \S+", "", status) if restored else status
 
     for user in old["accounts"]:
-        if user == STOLEN:
+        if user in (STOLEN, LATER):
             continue
         client = login(port, user)
         assert sorted(line.decode() for line in client.list()[1]) == old[user]["tree"]
@@ -207,17 +214,17 @@ def check_secured(server: Server, support: dict[str, Any], directory: Path) -> N
 
 
 class JmapClient:
-    """Anna's JMAP client."""
+    """A user's JMAP client."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, user: str = ANNA, password: str | None = None) -> None:
         self.port = port
+        self.credentials = base64.b64encode(f"{user}:{password or PASSWORDS[user]}".encode()).decode()
         session = json.loads(self.request("/.well-known/jmap"))
         self.account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"]
 
     def request(self, path: str, body: str | None = None) -> bytes:
         """Returns the response to a request that must succeed."""
-        credentials = base64.b64encode(f"{ANNA}:{PASSWORDS[ANNA]}".encode()).decode()
-        headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
+        headers = {"Authorization": f"Basic {self.credentials}", "Content-Type": "application/json"}
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, START_TIME_MAX)) as connection:
             connection.request("GET" if body is None else "POST", path, body, headers)
             response = connection.getresponse()
@@ -278,6 +285,31 @@ def check_jmap_edits(client: JmapClient, kept: dict[str, Any], state: str) -> li
     changes = client.changes(state)
     assert changes == [[result["created"]["new"]["id"]], [updated], [destroyed]]
     return changes
+
+
+def is_waiting(submission: dict[str, Any]) -> bool:
+    """Returns whether a scheduled message is still not due when the test ends."""
+    return time.time() + TEST_TIME_MAX < datetime.fromisoformat(submission["sendAt"]).timestamp()
+
+
+def check_scheduled(server: Server, client: JmapClient, submission: dict[str, Any]) -> None:
+    """Checks the record of a scheduled message, and until it is due, that it is queued once and for that time."""
+    (shown,) = client.call("EmailSubmission/get", properties=list(submission))["list"]
+    if not is_waiting(submission):
+        # The server may have begun an attempt or given up, and keeps the record for a day after that.
+        assert shown == submission | {"undoStatus": shown["undoStatus"]}
+        return
+    assert shown == submission
+    (queued,) = json.loads(server.run("queue", "list", LATER, "-o", "json"))
+    assert (queued["attempts"], queued["next_attempt"]) == (0, submission["sendAt"])
+
+
+def check_cancellation(server: Server, client: JmapClient, submission: dict[str, Any]) -> None:
+    """Cancels a scheduled message unless it is due, and checks that it leaves the queue."""
+    if is_waiting(submission):
+        result = client.call("EmailSubmission/set", update={submission["id"]: {"undoStatus": "canceled"}})
+        assert list(result["updated"] or {}) == [submission["id"]], result
+        assert json.loads(server.run("queue", "list", LATER, "-o", "json")) == []
 
 
 @pytest.fixture(params=list(LEVELS))
@@ -434,6 +466,36 @@ def test_account_stays_secured_after_a_restore(facteur: Path, site: tuple[Path, 
         assert undo.returncode == 65 and "has no mail here" in undo.stderr, undo
         assert list(stolen_inbox(server)) == ["1", "3"]
         check_secured(server, support, root)
+
+
+@pytest.mark.parametrize("release", SCHEDULING_RELEASES)
+def test_scheduled_message_waits_before_and_after_finalizing(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    root, expected = site
+    (submission,) = expected["scheduled"]
+    port = free_port()
+    # With its backup, the server would not stop before it has asked for 10 seconds whether a copy of it writes there.
+    settings = {name: value for name, value in site_settings(root).items() if not name.startswith("backup.")}
+    settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}", "jmap.http": f"127.0.0.1:{port}"}
+    with Server(facteur, root / "data", settings).running() as server:
+        client = JmapClient(port, LATER, LATER_PASSWORD)
+        check_scheduled(server, client, submission)
+        assert "Raised the feature level" in server.run("cluster", "finalize-upgrade")
+        check_scheduled(server, client, submission)
+        check_cancellation(server, client, submission)
+
+
+@pytest.mark.parametrize("release", SCHEDULING_RELEASES)
+def test_restore_queues_a_scheduled_message_for_the_same_time(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    root, expected = site
+    (submission,) = expected["scheduled"]
+    port = free_port()
+    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}", "jmap.http": f"127.0.0.1:{port}"}
+    with Server(facteur, root / "new", settings).running() as server:
+        server.run("restore", "--all", "--from", expected["cluster"])
+        client = JmapClient(port, LATER, LATER_PASSWORD)
+        check_scheduled(server, client, submission)
+        check_cancellation(server, client, submission)
 
 
 @pytest.mark.parametrize("release", ["ed42646"])
