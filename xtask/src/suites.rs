@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread::ScopedJoinHandle;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 
 use crate::repo::Repo;
 use crate::run;
@@ -62,7 +63,7 @@ const RULES_FILE: &str = "tests/deploy/monitoring/test_rules.py";
 /// The packages outside `crates/` and `xtask/`, which test and measure the server.
 const HARNESSES: [&str; 4] = [SYSTEM_TESTS, "growth", "load", "next-version"];
 /// The tests of [`quick`] among the others, as a nextest filter.
-const QUICK: &str = "not (binary_id(simulation::integration) - test(/^smoke::/))";
+const QUICK: &str = "not (binary_id(simulation::integration) - test(/^(smoke|internals)::/))";
 
 /// What [`quick`] does not run.
 const LEFT_OUT: &str = "
@@ -84,8 +85,14 @@ pub fn everything(root: &Path) -> Result<()> {
     }
     let servers = system_test_servers(root)?;
     let [manual, runbooks] = page_stages(root, &servers)?;
-    let mut system = stage(root, &format!("package(cluster-tests) - ({PAGES})"), cpus() + 1)?;
-    system.envs(servers);
+    let system_tests = |selection: &str| {
+        let filter = format!("({selection}) & package(cluster-tests) - ({PAGES})");
+        let mut command = stage(root, &filter, cpus() + 1)?;
+        command.envs(servers.clone());
+        anyhow::Ok(command)
+    };
+    let together = system_tests("not group(=alone)")?;
+    let alone = system_tests("group(=alone)")?;
     let rendering = rendering_files(root)?;
     let rendering = Vec::from_iter(rendering.iter().map(String::as_str).chain([RULES_FILE]));
     let deploy = pytest(root, &["tests/deploy"], &[&rendering[..], &PAGE_FILES].concat())?;
@@ -95,8 +102,6 @@ pub fn everything(root: &Path) -> Result<()> {
         command.arg("--profile=background");
         anyhow::Ok(command)
     });
-    // Suites that depend on real time take turns, and mostly wait. The others use the CPU time that they leave.
-    let real_time = [manual, runbooks, ("system tests", system), ("deployment", deploy)];
     // The stages that use one CPU come first, so that none is left to run alone at the end.
     let background = [
         ("chart and alert rules, in the background", chart),
@@ -105,15 +110,21 @@ pub fn everything(root: &Path) -> Result<()> {
         ("crates, in the background", crates?),
     ];
     let background = background.map(|(name, command)| (name, run::at_low_priority(&command)));
+    // Suites that depend on real time mostly wait. The others use the CPU time that they leave.
     std::thread::scope(|scope| {
         let background = scope.spawn(|| background.map(Outcome::of));
-        outcomes.extend(real_time.map(Outcome::of));
-        let Ok(background) = background.join() else {
-            bail!("a test runner panicked");
-        };
-        outcomes.extend(background);
+        outcomes.extend([manual, runbooks].map(Outcome::of));
+        let deployment = scope.spawn(|| Outcome::of(("deployment, beside the system tests", deploy)));
+        outcomes.push(Outcome::of(("system tests", together)));
+        outcomes.push(joined(deployment)?);
+        outcomes.push(Outcome::of(("system tests that run alone", alone)));
+        outcomes.extend(joined(background)?);
         summarise(outcomes)
     })
+}
+
+fn joined<T>(thread: ScopedJoinHandle<'_, T>) -> Result<T> {
+    thread.join().map_err(|_| anyhow!("a test runner panicked"))
 }
 
 /// Tests every crate, a few simulated clusters and a real one, without root or system packages: `cargo xtask test`.

@@ -30,6 +30,10 @@ const SHUTDOWNS: [Shutdown; 2] = [Shutdown::Kill, Shutdown::Graceful];
 
 /// Three storage nodes and two proxies with one group, so that one node leads everything.
 fn cluster(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
+    cluster_with_default_timers(|options| adjust(options.slow_elections()))
+}
+
+fn cluster_with_default_timers(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
     let plan = Plan {
         proxies: 2,
         ..Plan::default()

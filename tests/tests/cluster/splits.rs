@@ -91,6 +91,10 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
     }]);
     let splits = || node.admin_json(&["layout", "plan"])["splits"].take();
     wait::until("the split to be due", || (splits() == paused).then_some(()));
+    wait::until("the controller to log why it waits", || {
+        let line = ["a split waits", "the layout is paused"];
+        cluster.nodes.iter().find(|node| node.has_logged(&line))
+    });
     node.admin_ok(&["backup"]);
     wait::until("mail to be offloaded", || {
         node.administer(&["offload", "run"], "")

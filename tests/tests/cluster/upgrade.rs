@@ -118,7 +118,7 @@ fn the_next_version_comes_and_goes_without_a_failed_command() {
     load.end();
 }
 
-/// `cargo xtask upgrade` runs this test with a release that could not split.
+/// `cargo xtask upgrade` runs this test with an earlier release.
 #[test]
 fn groups_of_the_earlier_version_split_after_the_upgrade() {
     let mut cluster = cluster();
@@ -134,7 +134,7 @@ fn groups_of_the_earlier_version_split_after_the_upgrade() {
     administer(&cluster, &["cluster", "finalize-upgrade"]);
     let new_slots = |cluster: &Cluster| group_field(&cluster.nodes[0], 3, "slots");
     assert_eq!(new_slots(&cluster), None);
-    // The earlier version's commands read the settings file too, and do not know the limit.
+    // The earlier version's commands read the settings file too, and may not know the limit.
     for node in &mut cluster.nodes {
         node.reconfigure(|options| {
             options

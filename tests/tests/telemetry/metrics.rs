@@ -126,6 +126,13 @@ fn every_documented_metric_is_exported() {
     // Only a cluster with a second site has these; its tests check them.
     missing.retain(|name| !name.starts_with("facteur_site_"));
     assert!(missing.is_empty(), "not exported: {missing:?}");
+    // A job whose name the catalog lacks has no series.
+    let metrics = get(&cluster.nodes[0], "/metrics").body;
+    for job in ["replica_changes", "sweep", "backup_log", "offload_runs"] {
+        let series = format!("facteur_job_failing_seconds{{name=\"{job}\"}} ");
+        assert!(metrics.contains(&series), "{series}");
+    }
+    assert!(!cluster.nodes[0].has_logged(&["is not in the catalog"]));
 }
 
 #[test]

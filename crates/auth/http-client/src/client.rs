@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::header::{CONNECTION, HOST, USER_AGENT};
 use http::{HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -40,13 +41,15 @@ impl HttpClient {
     ///
     /// # Errors
     /// Fails if there is no connection, no response, or the response exceeds the size limit.
-    pub async fn send(
-        &self,
-        endpoint: &Endpoint,
+    pub fn send<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         request: Request<Bytes>,
-    ) -> Result<Response<Bytes>, HttpError> {
-        let request = addressed(request, endpoint)?;
-        self.exchange(self.connect(endpoint).await?, request).await
+    ) -> BoxFuture<'a, Result<Response<Bytes>, HttpError>> {
+        Box::pin(async move {
+            let request = addressed(request, endpoint)?;
+            self.exchange(self.connect(endpoint).await?, request).await
+        })
     }
 
     /// Sends the only request of a connection.
@@ -70,35 +73,37 @@ impl HttpClient {
     ///
     /// # Errors
     /// If the service is unreachable or does not speak HTTP.
-    pub async fn notify(
-        &self,
-        endpoint: &Endpoint,
+    pub fn notify<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         request: Request<Bytes>,
-        idle: &mut Option<HttpConnection>,
-    ) -> Result<Response<()>, HttpError> {
-        let request = addressed(request, endpoint)?.map(Full::new);
-        let mut answered = None;
-        if let Some(mut connection) = idle.take()
-            && connection.sender.ready().await.is_ok()
-        {
-            let response = connection.sender.send_request(request.clone()).await;
-            answered = response.ok().map(|response| (connection, response));
-        }
-        let (connection, response) = match answered {
-            Some(answered) => answered,
-            None => {
-                let mut connection = self.connect(endpoint).await?;
-                let response = connection.sender.send_request(request).await?;
-                (connection, response)
+        idle: &'a mut Option<HttpConnection>,
+    ) -> BoxFuture<'a, Result<Response<()>, HttpError>> {
+        Box::pin(async move {
+            let request = addressed(request, endpoint)?.map(Full::new);
+            let mut answered = None;
+            if let Some(mut connection) = idle.take()
+                && connection.sender.ready().await.is_ok()
+            {
+                let response = connection.sender.send_request(request.clone()).await;
+                answered = response.ok().map(|response| (connection, response));
             }
-        };
-        let (head, body) = response.into_parts();
-        let rest = tokio::time::timeout(
-            BODY_WAIT_MAX,
-            Limited::new(body, self.response_bytes_max).collect(),
-        );
-        *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
-        Ok(Response::from_parts(head, ()))
+            let (connection, response) = match answered {
+                Some(answered) => answered,
+                None => {
+                    let mut connection = self.connect(endpoint).await?;
+                    let response = connection.sender.send_request(request).await?;
+                    (connection, response)
+                }
+            };
+            let (head, body) = response.into_parts();
+            let rest = tokio::time::timeout(
+                BODY_WAIT_MAX,
+                Limited::new(body, self.response_bytes_max).collect(),
+            );
+            *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
+            Ok(Response::from_parts(head, ()))
+        })
     }
 
     async fn connect(&self, endpoint: &Endpoint) -> Result<HttpConnection, HttpError> {

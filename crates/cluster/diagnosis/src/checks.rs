@@ -7,6 +7,7 @@ mod consistency;
 mod disks;
 mod domains;
 mod isolation;
+mod jobs;
 mod links;
 pub(crate) mod load;
 mod nodes;
@@ -55,6 +56,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         processes::missing_reports,
     ];
     let mut problems: Vec<Problem> = rules.iter().flat_map(|rule| rule(cluster)).collect();
+    problems.extend(jobs::problems(cluster, &problems));
     if let Some(workstation) = Workstation::of(cluster) {
         problems
             .iter_mut()

@@ -99,6 +99,18 @@ impl Process {
         }
     }
 
+    /// Returns a fix that shows the lines of the process's log that contain a word.
+    pub(crate) fn show_log(&self, advice: impl Into<String>, containing: &str) -> Fix {
+        let filter = format!("grep -F -e {}", word(containing));
+        match &self.pod {
+            Some(pod) => Fix::new(
+                advice,
+                format!("{} logs {} | {filter}", self.kubectl(), word(pod)),
+            ),
+            None => self.locally(advice, format!("journalctl --unit facteur | {filter}")),
+        }
+    }
+
     fn kubectl(&self) -> String {
         kubectl(self.namespace.as_deref())
     }

@@ -1,5 +1,6 @@
 //! The rules, on reports that a running cluster rarely produces.
 
+mod jobs;
 mod outages;
 mod placement;
 

@@ -17,6 +17,7 @@ mod joining;
 mod pool;
 mod replicas;
 mod replication;
+mod rounds;
 mod slots;
 mod stored_content;
 
@@ -32,6 +33,7 @@ pub use replicas::{
     overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
+pub use rounds::GroupFailures;
 pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
 pub use stored_content::{
     BackgroundJob, ContentPeer, ContentPlacement, ContentPush, Followers, StoredContent, StoredContentParts,

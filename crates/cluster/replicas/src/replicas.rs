@@ -47,6 +47,7 @@ use consensus::{
 };
 use disk::Disk;
 use futures::future::BoxFuture;
+use jobs::JobHealth;
 use mailstore::{GroupId, StoreError};
 use parking_lot::{Mutex, RwLock};
 use router::TopologyCache;
@@ -146,6 +147,7 @@ struct Inner {
     certificates: OnceLock<CertificateSource>,
     backup_health: Mutex<Option<rpc::BackupHealth>>,
     usage: Mutex<usage::UsageState>,
+    jobs: JobHealth,
 }
 
 /// The small files of a node.
@@ -256,6 +258,7 @@ impl Replicas {
                 certificates: OnceLock::new(),
                 backup_health: Mutex::default(),
                 usage: Mutex::default(),
+                jobs: JobHealth::default(),
             };
             Ok(Self {
                 inner: Arc::new(inner),

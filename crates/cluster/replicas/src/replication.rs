@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use consensus::{CallCost, LogPosition, MailEntries};
+use jobs::JobHealth;
 use mailstore::address::AddressRecord;
 use mailstore::command::{Entry, Subject};
 use mailstore::ports::GroupStatus;
@@ -29,6 +30,9 @@ pub type Leadership = BTreeMap<GroupId, (u64, bool)>;
 pub trait Replication: Send + Sync + 'static {
     /// Lists the groups with a replica on this node.
     fn groups(&self) -> Vec<GroupId>;
+
+    /// Returns the outcomes of this node's periodic jobs.
+    fn jobs(&self) -> &JobHealth;
 
     /// Returns whether this node believes that it leads the group.
     fn leads(&self, group: GroupId) -> bool;

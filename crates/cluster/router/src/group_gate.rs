@@ -19,6 +19,8 @@ const PLACES: usize = 32;
 const PLACE_TIME_MAX: Duration = Duration::from_secs(2);
 /// While a group is down, its subscriptions probe it at most once in this time.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// A shorter outage is not logged. A single call that times out, or a transfer of leadership, looks like one.
+const LOGGED_OUTAGE_MIN: Duration = Duration::from_millis(500);
 
 /// A call for which no person waits, in the order in which they are served.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -65,23 +67,37 @@ struct State {
 
 struct Outage {
     cause: StoreError,
+    began: Instant,
     probed: Instant,
+    is_logged: bool,
 }
 
 impl GroupGate {
     /// Records that a round has found no leader.
-    pub(crate) fn mark_down(&self, cause: StoreError) {
-        let outage = &mut self.0.lock().outage;
-        let probed = outage.as_ref().map_or_else(Instant::now, |outage| outage.probed);
-        *outage = Some(Outage { cause, probed });
+    pub(crate) fn mark_down(&self, group: GroupId, cause: StoreError) {
+        let now = Instant::now();
+        let mut state = self.0.lock();
+        let outage = state.outage.get_or_insert_with(|| Outage {
+            cause: cause.clone(),
+            began: now,
+            probed: now,
+            is_logged: false,
+        });
+        outage.cause = cause;
+        if !outage.is_logged && now >= outage.began + LOGGED_OUTAGE_MIN {
+            outage.is_logged = true;
+            tracing::info!(group = group.0, cause = %outage.cause, "a group is unavailable; its calls wait for a leader");
+        }
     }
 
     /// Records that the group has answered.
-    pub(crate) fn mark_up(&self) {
+    pub(crate) fn mark_up(&self, group: GroupId) {
         let mut state = self.0.lock();
-        if state.outage.take().is_some() {
-            state.dispatch();
+        let Some(outage) = state.outage.take() else { return };
+        if outage.is_logged {
+            tracing::info!(group = group.0, after = ?outage.began.elapsed(), "a group is available again");
         }
+        state.dispatch();
     }
 
     /// Returns whether a call may be retried now: the group is up, or no other call has probed it within `interval`.

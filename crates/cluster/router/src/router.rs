@@ -1,6 +1,7 @@
 //! The router's configuration and routing table.
 
 mod calls;
+mod leader_search;
 mod leaders;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

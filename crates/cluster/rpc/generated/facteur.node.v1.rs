@@ -1832,6 +1832,22 @@ pub struct ProcessReport {
     /// The outgoing mail that waits in the groups that a storage node leads.
     #[prost(uint64, optional, tag = "25")]
     pub queued_mail: ::core::option::Option<u64>,
+    /// The background jobs of a storage node that have been failing for a minute or longer.
+    #[prost(message, repeated, tag = "26")]
+    pub failing_jobs: ::prost::alloc::vec::Vec<FailingJob>,
+}
+/// A background job that keeps failing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailingJob {
+    /// As in the metric `facteur_job_failing_seconds`, such as `sweep`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The time from its first failure in a row to the last.
+    #[prost(uint64, tag = "2")]
+    pub failing_seconds: u64,
+    /// Its last error.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -52,8 +52,8 @@ pub use layout_report::{LayoutReport, SlotUsage, UsageReport};
 pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
-    Absence, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,
-    WaitReport,
+    Absence, FailingJob, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport,
+    ServiceReport, WaitReport,
 };
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};

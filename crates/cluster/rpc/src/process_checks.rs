@@ -70,6 +70,19 @@ pub struct ProcessReport {
     pub rejected_certificate: Option<String>,
     /// The outgoing mail that waits in the groups that a storage node leads.
     pub queued_mail: Option<u64>,
+    /// The background jobs of a storage node that keep failing.
+    pub failing_jobs: Vec<FailingJob>,
+}
+
+/// A background job that keeps failing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct FailingJob {
+    /// Its name in the log and the metric.
+    pub name: String,
+    /// The time from its first failure in a row to the last, in whole seconds.
+    pub failing_for: Duration,
+    /// Its last error.
+    pub error: String,
 }
 
 /// The requests that have recently waited too long for one resource.
@@ -211,7 +224,9 @@ messages! {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
+        failing_jobs,
     };
+    FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };
     Absence => Absence { node, is_blank, handshake };

@@ -21,6 +21,7 @@ pub use command::names_script;
 pub(crate) use lookup::RemoteUsers;
 pub use standing::Standing;
 
+use futures::future::BoxFuture;
 use mailstore::ports::Caller;
 use mailstore::urlauth::UrlAuthAudience;
 use mailstore::{GroupId, StoreError};
@@ -50,25 +51,31 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`StoreError::Unauthorized`] for every refusal, or the failure to read the actor's account.
-    pub async fn authorise(&self, caller: &Caller, right: Right) -> Result<GroupId, StoreError> {
-        self.mark_user();
-        let claims = self.session(caller)?;
-        let is_owner = caller.owner == caller.actor;
-        let may = match right {
-            Right::Session => true,
-            Right::Read | Right::Change => is_owner,
-            // A master user has logged in as the owner.
-            Right::SetLimits => {
-                let master = claims.master.as_ref().filter(|_| is_owner);
-                master.is_some_and(|master| self.options().quota_masters.contains(master))
+    pub fn authorise<'a>(
+        &'a self,
+        caller: &'a Caller,
+        right: Right,
+    ) -> BoxFuture<'a, Result<GroupId, StoreError>> {
+        Box::pin(async move {
+            self.mark_user();
+            let claims = self.session(caller)?;
+            let is_owner = caller.owner == caller.actor;
+            let may = match right {
+                Right::Session => true,
+                Right::Read | Right::Change => is_owner,
+                // A master user has logged in as the owner.
+                Right::SetLimits => {
+                    let master = claims.master.as_ref().filter(|_| is_owner);
+                    master.is_some_and(|master| self.options().quota_masters.contains(master))
+                }
+                Right::Administer => false,
+            };
+            if !may {
+                return Err(StoreError::Unauthorized);
             }
-            Right::Administer => false,
-        };
-        if !may {
-            return Err(StoreError::Unauthorized);
-        }
-        self.check_standing(caller, &claims).await?;
-        Ok(self.group_of(caller.owner))
+            self.check_standing(caller, &claims).await?;
+            Ok(self.group_of(caller.owner))
+        })
     }
 
     /// Checks that a call concerns the caller's own session, which may be a passthrough session.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
@@ -27,25 +28,27 @@ impl AccountStore {
     ///
     /// # Errors
     /// Those of [`upload`](Self::upload), and if proposing a key fails.
-    pub async fn upload_for(
+    pub fn upload_for(
         &self,
         group: GroupId,
         account: AccountId,
         size: u64,
-    ) -> Result<Box<dyn BlobUpload>, StoreError> {
-        let has_keys = self.feature_level() >= FeatureLevel::SCRIPTS && self.group_of(account) == group;
-        let Some(lifetime) = self.options().body_key_lifetime.filter(|_| has_keys) else {
-            return self.upload(group, size).await;
-        };
-        self.check_capacity(group, size).await?;
-        match self.current_body_key((group, account), lifetime).await {
-            Ok(Some(key)) => self.content_store().begin_encrypted(group, size, (account, key)),
-            // The account is moving, or accepts no mail. The command deals with that.
-            Ok(None) | Err(StoreError::Rejected(_) | StoreError::WrongGroup { .. }) => {
-                self.content_store().begin(group, size).await
+    ) -> BoxFuture<'_, Result<Box<dyn BlobUpload>, StoreError>> {
+        Box::pin(async move {
+            let has_keys = self.feature_level() >= FeatureLevel::SCRIPTS && self.group_of(account) == group;
+            let Some(lifetime) = self.options().body_key_lifetime.filter(|_| has_keys) else {
+                return self.upload(group, size).await;
+            };
+            self.check_capacity(group, size).await?;
+            match self.current_body_key((group, account), lifetime).await {
+                Ok(Some(key)) => self.content_store().begin_encrypted(group, size, (account, key)),
+                // The account is moving, or accepts no mail. The command deals with that.
+                Ok(None) | Err(StoreError::Rejected(_) | StoreError::WrongGroup { .. }) => {
+                    self.content_store().begin(group, size).await
+                }
+                Err(error) => Err(error),
             }
-            Err(error) => Err(error),
-        }
+        })
     }
 
     /// Encrypts the content that an entry newly references, and substitutes the ciphertext in the command and its

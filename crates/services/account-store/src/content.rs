@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use mail_message::entity::fields_named;
 use mail_message::{Summary, SummaryRef};
 use mailstore::chunks::CHUNK_BYTES;
@@ -70,65 +71,69 @@ impl AccountStore {
     }
 
     /// Fetches the missing blobs that have not been tried. Returns whether any was fetched or found to be lost.
-    async fn fetch_all(
-        &self,
+    fn fetch_all<'a>(
+        &'a self,
         is_search: bool,
         owner: (GroupId, AccountId),
         missing: Missing,
-        Attempts { tried, lost }: &mut Attempts,
-    ) -> Result<bool, StoreError> {
-        let (mut has_progressed, mut repaired) = (false, Vec::new());
-        for (blob, summaries) in missing {
-            if let Some(summaries) = summaries {
-                if let Entry::Vacant(untried) = tried.entry(summaries) {
-                    let is_repaired = self.content_store().repair(owner.0, summaries).await.is_ok();
-                    repaired.extend(is_repaired.then_some(summaries));
-                    untried.insert(None);
+        Attempts { tried, lost }: &'a mut Attempts,
+    ) -> BoxFuture<'a, Result<bool, StoreError>> {
+        Box::pin(async move {
+            let (mut has_progressed, mut repaired) = (false, Vec::new());
+            for (blob, summaries) in missing {
+                if let Some(summaries) = summaries {
+                    if let Entry::Vacant(untried) = tried.entry(summaries) {
+                        let is_repaired = self.content_store().repair(owner.0, summaries).await.is_ok();
+                        repaired.extend(is_repaired.then_some(summaries));
+                        untried.insert(None);
+                    }
+                    // The next call shows whether the body is needed nevertheless.
+                    if repaired.contains(&summaries) {
+                        continue;
+                    }
                 }
-                // The next call shows whether the body is needed nevertheless.
-                if repaired.contains(&summaries) {
-                    continue;
+                match tried.get(&blob) {
+                    // It was evicted before it could be read, which must not look like a loss.
+                    Some(Some(Fetched::FromBucket)) => return Err(StoreError::OffloadUnavailable),
+                    Some(_) => continue,
+                    None => {}
                 }
+                let mut fetched = self.fetch_missing(owner, blob).await;
+                if is_search {
+                    fetched = self.examined((owner, blob), fetched).await;
+                }
+                let fetched = match fetched {
+                    Err(StoreError::Rejected(Rejection::ContentLost)) => {
+                        has_progressed |= Arc::make_mut(lost).insert(blob);
+                        None
+                    }
+                    Err(error @ StoreError::ContentUnavailable) => {
+                        tracing::error!(group = owner.0.0, %blob, %error, "failed to fetch missing content from any replica");
+                        None
+                    }
+                    fetched => Some(fetched?),
+                };
+                has_progressed |= fetched.is_some();
+                tried.insert(blob, fetched);
             }
-            match tried.get(&blob) {
-                // It was evicted before it could be read, which must not look like a loss.
-                Some(Some(Fetched::FromBucket)) => return Err(StoreError::OffloadUnavailable),
-                Some(_) => continue,
-                None => {}
-            }
-            let mut fetched = self.fetch_missing(owner, blob).await;
-            if is_search {
-                fetched = self.examined((owner, blob), fetched).await;
-            }
-            let fetched = match fetched {
-                Err(StoreError::Rejected(Rejection::ContentLost)) => {
-                    has_progressed |= Arc::make_mut(lost).insert(blob);
-                    None
-                }
-                Err(error @ StoreError::ContentUnavailable) => {
-                    tracing::error!(group = owner.0.0, %blob, %error, "failed to fetch missing content from any replica");
-                    None
-                }
-                fetched => Some(fetched?),
-            };
-            has_progressed |= fetched.is_some();
-            tried.insert(blob, fetched);
-        }
-        Ok(has_progressed || !repaired.is_empty())
+            Ok(has_progressed || !repaired.is_empty())
+        })
     }
 
     /// Returns a byte range of a blob, truncated at its end. Fetches the blob if it is missing here.
     ///
     /// # Errors
     /// If neither a reachable replica nor the bucket has it.
-    pub async fn read_bytes(
+    pub fn read_bytes(
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
         (offset, length): (u32, u32),
-    ) -> Result<Bytes, StoreError> {
-        self.with_content(owner, move |content| content.read(blob, offset, length))
-            .await
+    ) -> BoxFuture<'_, Result<Bytes, StoreError>> {
+        Box::pin(async move {
+            self.with_content(owner, move |content| content.read(blob, offset, length))
+                .await
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Recovers content that a command references after a leader change or an account move.
 
+use futures::future::BoxFuture;
 use mailstore::command::Subject;
 use mailstore::slots::SlotState;
 use mailstore::{AccountId, BlobId, GroupId, Rejection, Slot, StoreError};
@@ -14,21 +15,23 @@ impl AccountStore {
     /// # Errors
     /// Those of a proposal, so that the caller is sent to the account's current leader, and [`Rejection::ContentLost`] if no replica
     /// that responds has it. Only the group that the account has left last is asked.
-    pub async fn fetch_uploaded(
+    pub fn fetch_uploaded(
         &self,
         (group, account): (GroupId, AccountId),
         blob: BlobId,
-    ) -> Result<(), StoreError> {
-        if self.content_store().has(group, blob) {
-            return Ok(());
-        }
-        match self.adopt(group, &Subject::Account(account), blob).await {
-            Err(StoreError::ContentUnavailable) => {
-                tracing::info!(%account, %blob, "failed to find an upload; the client has to repeat it");
-                Err(Rejection::ContentLost.into())
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            if self.content_store().has(group, blob) {
+                return Ok(());
             }
-            adopted => adopted,
-        }
+            match self.adopt(group, &Subject::Account(account), blob).await {
+                Err(StoreError::ContentUnavailable) => {
+                    tracing::info!(%account, %blob, "failed to find an upload; the client has to repeat it");
+                    Err(Rejection::ContentLost.into())
+                }
+                adopted => adopted,
+            }
+        })
     }
 
     /// Ensures that a quorum of the group's replicas has the content of new messages. It may have been stored by an

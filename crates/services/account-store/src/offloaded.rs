@@ -60,22 +60,24 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`StoreError::ContentUnavailable`] only if it is not offloaded, and no reachable replica has it.
-    pub async fn fetch_missing(
+    pub fn fetch_missing(
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
-    ) -> Result<Fetched, StoreError> {
-        if let Ok(Some(place)) = self.place_of(owner, blob).await {
-            return self
-                .recall(owner.1, blob, &place)
-                .await
-                .map(|()| Fetched::FromBucket);
-        }
-        match self.content_store().repair(owner.0, blob).await {
-            // It may have been offloaded meanwhile.
-            Err(_) if self.fetch_offloaded(owner, blob).await? => Ok(Fetched::FromBucket),
-            repaired => repaired.map(|()| Fetched::FromReplica),
-        }
+    ) -> BoxFuture<'_, Result<Fetched, StoreError>> {
+        Box::pin(async move {
+            if let Ok(Some(place)) = self.place_of(owner, blob).await {
+                return self
+                    .recall(owner.1, blob, &place)
+                    .await
+                    .map(|()| Fetched::FromBucket);
+            }
+            match self.content_store().repair(owner.0, blob).await {
+                // It may have been offloaded meanwhile.
+                Err(_) if self.fetch_offloaded(owner, blob).await? => Ok(Fetched::FromBucket),
+                repaired => repaired.map(|()| Fetched::FromReplica),
+            }
+        })
     }
 
     /// Brings a body into the cache if it is offloaded, and returns whether it is.
@@ -97,19 +99,21 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`StoreError::ContentUnavailable`] if only its object fails, and others if the bucket or the rows cannot be read.
-    pub async fn read_offloaded(
+    pub fn read_offloaded(
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
-    ) -> Result<Option<Bytes>, StoreError> {
-        match self.place_of(owner, blob).await? {
-            Some(place) => match self.read_body(owner.1, blob, &place).await {
-                Ok(body) => Ok(Some(body)),
-                Err(ReadFailure::Object) => Err(StoreError::ContentUnavailable),
-                Err(ReadFailure::Bucket) => Err(StoreError::OffloadUnavailable),
-            },
-            None => Ok(None),
-        }
+    ) -> BoxFuture<'_, Result<Option<Bytes>, StoreError>> {
+        Box::pin(async move {
+            match self.place_of(owner, blob).await? {
+                Some(place) => match self.read_body(owner.1, blob, &place).await {
+                    Ok(body) => Ok(Some(body)),
+                    Err(ReadFailure::Object) => Err(StoreError::ContentUnavailable),
+                    Err(ReadFailure::Bucket) => Err(StoreError::OffloadUnavailable),
+                },
+                None => Ok(None),
+            }
+        })
     }
 
     /// Stores a body on a quorum again if it is offloaded, for a reference that its pack does not cover. Returns whether it is. A
@@ -117,22 +121,24 @@ impl AccountStore {
     ///
     /// # Errors
     /// If the bucket cannot be read, and those of an upload.
-    pub async fn store_offloaded_again(
+    pub fn store_offloaded_again(
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
-    ) -> Result<bool, StoreError> {
-        let Some(place) = self.place_of(owner, blob).await? else {
-            return Ok(false);
-        };
-        let (content, group) = (self.content_store(), owner.0);
-        if !content.has(group, blob) {
-            self.recall(owner.1, blob, &place).await?;
-        }
-        match content.adopt(group, blob, group).await {
-            Err(StoreError::ContentUnavailable) => Err(StoreError::OffloadUnavailable),
-            stored => stored.map(|()| true),
-        }
+    ) -> BoxFuture<'_, Result<bool, StoreError>> {
+        Box::pin(async move {
+            let Some(place) = self.place_of(owner, blob).await? else {
+                return Ok(false);
+            };
+            let (content, group) = (self.content_store(), owner.0);
+            if !content.has(group, blob) {
+                self.recall(owner.1, blob, &place).await?;
+            }
+            match content.adopt(group, blob, group).await {
+                Err(StoreError::ContentUnavailable) => Err(StoreError::OffloadUnavailable),
+                stored => stored.map(|()| true),
+            }
+        })
     }
 
     /// Takes the bodies that an entry adds out of their packs, if the account has offloaded them before. The old objects and backups

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lru::LruCache;
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -57,52 +58,54 @@ impl AccountStore {
     }
 
     /// Decides for a client of an MTA, and charges its recipients. A user of a backend may have no account, and has only the budget.
-    pub async fn admit_sending(
+    pub fn admit_sending(
         &self,
         account: AccountId,
         client: IpAddr,
         recipients: u32,
         is_dry_run: bool,
-    ) -> Result<SendingVerdict, StoreError> {
-        let (info, safeguards) = self
-            .read_account(account, |rows| {
-                Ok((read::account_info(rows)?, read::safeguards(rows)?))
-            })
-            .await?;
-        if let Some(info) = info {
-            if info.account.state != AccountState::Active
-                || info.account.is_team()
-                || !info.login_rules.protocols.contains(Protocols::SUBMISSION)
-            {
-                return Ok(SendingVerdict::Forbidden);
-            }
-            let exists = |number| info.app_passwords.iter().any(|known| known.number == number);
-            let proof = self
-                .senders()
-                .0
-                .lock()
-                .get(&(account, client.to_canonical()))
-                .copied();
-            let is_current = match proof {
-                Some(proof) => {
-                    proof.credentials_version >= info.account.credentials_version
-                        && proof.app_password.is_none_or(exists)
+    ) -> BoxFuture<'_, Result<SendingVerdict, StoreError>> {
+        Box::pin(async move {
+            let (info, safeguards) = self
+                .read_account(account, |rows| {
+                    Ok((read::account_info(rows)?, read::safeguards(rows)?))
+                })
+                .await?;
+            if let Some(info) = info {
+                if info.account.state != AccountState::Active
+                    || info.account.is_team()
+                    || !info.login_rules.protocols.contains(Protocols::SUBMISSION)
+                {
+                    return Ok(SendingVerdict::Forbidden);
                 }
-                None => safeguards
-                    .access_changed
-                    .is_none_or(|changed| changed.after(DISTRUST_TIME) <= self.steady_now()),
-            };
-            if !is_current {
-                return Ok(SendingVerdict::LogInAgain);
+                let exists = |number| info.app_passwords.iter().any(|known| known.number == number);
+                let proof = self
+                    .senders()
+                    .0
+                    .lock()
+                    .get(&(account, client.to_canonical()))
+                    .copied();
+                let is_current = match proof {
+                    Some(proof) => {
+                        proof.credentials_version >= info.account.credentials_version
+                            && proof.app_password.is_none_or(exists)
+                    }
+                    None => safeguards
+                        .access_changed
+                        .is_none_or(|changed| changed.after(DISTRUST_TIME) <= self.steady_now()),
+                };
+                if !is_current {
+                    return Ok(SendingVerdict::LogInAgain);
+                }
             }
-        }
-        let refusal = self
-            .admit_submission(account, recipients as usize, is_dry_run)
-            .await?;
-        Ok(match refusal {
-            None => SendingVerdict::Allowed,
-            Some(SendRefusal::TooManyRecipients) => SendingVerdict::TooManyRecipients,
-            Some(_) => SendingVerdict::OverBudget,
+            let refusal = self
+                .admit_submission(account, recipients as usize, is_dry_run)
+                .await?;
+            Ok(match refusal {
+                None => SendingVerdict::Allowed,
+                Some(SendRefusal::TooManyRecipients) => SendingVerdict::TooManyRecipients,
+                Some(_) => SendingVerdict::OverBudget,
+            })
         })
     }
 

@@ -21,16 +21,18 @@ impl AccountStore {
     /// # Errors
     /// [`StoreError::Rejected`] if it exceeds the maximum message size, [`StoreError::NoSpace`], and those of an
     /// upload.
-    pub async fn stage_content(
+    pub fn stage_content(
         &self,
         group: GroupId,
         content_bytes: Bytes,
-    ) -> Result<(StoredBlob, Vec<InlineBlob>), StoreError> {
-        let stored = StoredBlob {
-            blob: BlobId::of(&content_bytes),
-            size: u32::try_from(content_bytes.len()).map_err(|_| Rejection::MessageTooLarge)?,
-        };
-        Ok((stored, self.stage_contents(group, vec![content_bytes]).await?))
+    ) -> BoxFuture<'_, Result<(StoredBlob, Vec<InlineBlob>), StoreError>> {
+        Box::pin(async move {
+            let stored = StoredBlob {
+                blob: BlobId::of(&content_bytes),
+                size: u32::try_from(content_bytes.len()).map_err(|_| Rejection::MessageTooLarge)?,
+            };
+            Ok((stored, self.stage_contents(group, vec![content_bytes]).await?))
+        })
     }
 
     /// Like [`stage_content`](Self::stage_content), for several messages.
@@ -87,9 +89,15 @@ impl AccountStore {
     }
 
     /// Starts an upload.
-    pub async fn upload(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        self.check_capacity(group, size).await?;
-        self.content_store().begin(group, size).await
+    pub fn upload(
+        &self,
+        group: GroupId,
+        size: u64,
+    ) -> BoxFuture<'_, Result<Box<dyn BlobUpload>, StoreError>> {
+        Box::pin(async move {
+            self.check_capacity(group, size).await?;
+            self.content_store().begin(group, size).await
+        })
     }
 
     /// Checks the limits that do not depend on the account: message size and free space.

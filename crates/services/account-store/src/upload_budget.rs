@@ -7,6 +7,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use mailstore::ports::{BlobUpload, Piece, StoredBlob};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use throttle::Cost;
@@ -33,35 +34,41 @@ impl AccountStore {
     ///
     /// # Errors
     /// If this node does not lead the owner's group.
-    pub async fn upload_budget(&self, owner: AccountId, user: AccountId) -> Result<UploadBudget, StoreError> {
-        let budgets = self.options().budgets;
-        let quota_bytes = match budgets.upload_factor {
-            0 => None,
-            _ => {
-                self.read_account(owner, tables::quota)
-                    .await?
-                    .limits
-                    .storage_bytes
-            }
-        };
-        let by_quota = quota_bytes.map_or(u64::MAX, |quota| {
-            quota.saturating_mul(budgets.upload_factor.into())
-        });
-        let disk = self.content_store().usage();
-        let share = disk.free_bytes.saturating_sub(disk.reserve_bytes) / FREE_SPACE_SHARES;
-        // A disk at its reserve refuses the upload with a better reason.
-        let is_limited = budgets.upload_factor > 0 && share > 0;
-        let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));
-        let bucket = match owner == user {
-            true => Bucket::Uploads,
-            false => Bucket::GuestUploads,
-        };
-        Ok(UploadBudget {
-            store: self.clone(),
-            key: (owner, bucket),
-            capacity_bytes,
-            quota_bytes,
-            taken_bytes: 0,
+    pub fn upload_budget(
+        &self,
+        owner: AccountId,
+        user: AccountId,
+    ) -> BoxFuture<'_, Result<UploadBudget, StoreError>> {
+        Box::pin(async move {
+            let budgets = self.options().budgets;
+            let quota_bytes = match budgets.upload_factor {
+                0 => None,
+                _ => {
+                    self.read_account(owner, tables::quota)
+                        .await?
+                        .limits
+                        .storage_bytes
+                }
+            };
+            let by_quota = quota_bytes.map_or(u64::MAX, |quota| {
+                quota.saturating_mul(budgets.upload_factor.into())
+            });
+            let disk = self.content_store().usage();
+            let share = disk.free_bytes.saturating_sub(disk.reserve_bytes) / FREE_SPACE_SHARES;
+            // A disk at its reserve refuses the upload with a better reason.
+            let is_limited = budgets.upload_factor > 0 && share > 0;
+            let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));
+            let bucket = match owner == user {
+                true => Bucket::Uploads,
+                false => Bucket::GuestUploads,
+            };
+            Ok(UploadBudget {
+                store: self.clone(),
+                key: (owner, bucket),
+                capacity_bytes,
+                quota_bytes,
+                taken_bytes: 0,
+            })
         })
     }
 }

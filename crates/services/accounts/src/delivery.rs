@@ -34,7 +34,7 @@ impl Delivery for AccountRouter {
     }
 }
 
-pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
+pub fn refusal(error: &StoreError) -> RecipientRefusal {
     match error {
         StoreError::Rejected(rejection) => rejected(rejection),
         StoreError::NoSpace => RecipientRefusal::NoSpace,
@@ -105,25 +105,5 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::SlotMoving
         | Rejection::WrongGroup
         | Rejection::SlotStep => RecipientRefusal::Temporary,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// RFC 2033 §4.2 requires an accurate reply per recipient: a permanent failure makes the sending MTA give up.
-    #[test]
-    fn only_missing_account_is_permanent_failure() {
-        let check = |error: StoreError, expected: RecipientRefusal| assert_eq!(refusal(&error), expected);
-        check(Rejection::NoSuchAccount.into(), RecipientRefusal::Unknown);
-        check(Rejection::AccountNotActive.into(), RecipientRefusal::Unknown);
-        check(Rejection::OverQuota.into(), RecipientRefusal::OverQuota);
-        check(Rejection::UidsExhausted.into(), RecipientRefusal::Temporary);
-        check(Rejection::NoSuchMailbox.into(), RecipientRefusal::Temporary);
-        check(StoreError::NoSpace, RecipientRefusal::NoSpace);
-        check(StoreError::unavailable("x"), RecipientRefusal::Temporary);
-        check(StoreError::Overloaded, RecipientRefusal::Temporary);
-        check(StoreError::Internal("x".to_owned()), RecipientRefusal::Temporary);
     }
 }

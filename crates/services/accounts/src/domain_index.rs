@@ -25,7 +25,7 @@ use crate::scan::Scan;
 /// Entries of an index that are read at once.
 const PAGE_MEMBERS: u32 = 256;
 /// Maximum concurrent calls for the accounts of one page.
-pub(crate) const CONCURRENT_CALLS_MAX: usize = 32;
+pub const CONCURRENT_CALLS_MAX: usize = 32;
 
 /// Runs calls concurrently, and returns their results in order. Unlike `try_buffered`, it leaves no call in flight while the
 /// consumer pauses, where it would hold a request permit.

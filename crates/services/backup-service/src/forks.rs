@@ -8,6 +8,7 @@ use std::time::Duration;
 use backup::Position;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use jobs::{Round, Runner, Schedule};
 use mailstore::log_tail::LogTail;
 use mailstore::{ErrorKind, GroupId, NodeId, StoreError, Takeover};
 use replicas::Replicas;
@@ -26,6 +27,7 @@ use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+const COMPARISON: Schedule = Schedule::new("backup_comparison", RETRY_DELAY, RETRY_DELAY);
 /// How long a step waits for group 0, which may be electing a leader or have just been bootstrapped.
 const RECORD_TIME_MAX: Duration = Duration::from_secs(20);
 /// For how long after a takeover each destination that a node opens is compared again.
@@ -110,19 +112,20 @@ impl NodeBackups {
         Ok(())
     }
 
-    /// Records what this node finds out about the backup. Never returns.
-    pub fn keep_state<'a>(&'a self, replicas: &'a Replicas) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            loop {
-                if self.can_record()
-                    && let Err(error) = self.update_state(replicas).await
-                {
-                    tracing::info!(%error, "failed to compare the cluster with its backup; will retry");
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        })
+    /// Starts the job that records what this node finds out about the backup.
+    pub fn spawn_comparison(&self, runner: &mut Runner, replicas: &Replicas) {
+        let backups = self.clone();
+        let replicas = replicas.clone();
+        runner.spawn(COMPARISON, move || {
+            backups.clone().record_findings(replicas.clone())
+        });
+    }
+
+    async fn record_findings(self, replicas: Replicas) -> Round {
+        if self.can_record() {
+            self.update_state(&replicas).await?;
+        }
+        Ok(POLL_INTERVAL)
     }
 
     async fn update_state(&self, replicas: &Replicas) -> Result<(), StoreError> {

@@ -34,3 +34,10 @@ pub use agent::{BackupAge, BackupOptions, BackupStats};
 pub use health::visit_interval_max;
 pub use node_backups::NodeBackups;
 pub use service::BackupService;
+
+/// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.
+#[doc(hidden)]
+pub mod internals {
+    pub use crate::requests::{BackupRequests, RequestedScope};
+    pub use crate::restore::outlook::Outlook;
+}

@@ -15,7 +15,7 @@ const REMEMBERED_MAX: usize = 64;
 
 /// A group's pending requests and recent results.
 #[derive(Default)]
-pub(crate) struct BackupRequests {
+pub struct BackupRequests {
     waiting: Vec<BackupRequest>,
     /// Oldest first.
     saved: Vec<FinishedRun>,
@@ -38,7 +38,7 @@ struct FinishedRun {
 
 /// The requested scope of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum RequestedScope {
+pub enum RequestedScope {
     /// All accounts.
     All,
     /// These accounts, in ascending order.
@@ -56,7 +56,7 @@ impl RequestedScope {
 
 impl BackupRequests {
     /// Queues a request unless a run has already fulfilled it, and returns its progress.
-    pub(crate) fn submit(&mut self, request: BackupRequest) -> BackupProgress {
+    pub fn submit(&mut self, request: BackupRequest) -> BackupProgress {
         let fulfils =
             |saved: &&FinishedRun| saved.began >= request.since && saved.requested.includes(request.account);
         if let Some(saved) = self.saved.iter().rfind(fulfils) {
@@ -85,19 +85,19 @@ impl BackupRequests {
     }
 
     /// Records a failure and backs off until `pause`, unless a new request arrives.
-    pub(crate) fn fail(&mut self, text: String, pause: Timestamp) {
+    pub fn fail(&mut self, text: String, pause: Timestamp) {
         self.failure = Some(Failure { text, pause });
     }
 
     /// Returns whether the group is backing off.
-    pub(crate) fn is_paused(&self, now: Timestamp) -> bool {
+    pub fn is_paused(&self, now: Timestamp) -> bool {
         self.failure
             .as_ref()
             .is_some_and(|failure| now < failure.pause && failure.pause < now.after(CLOCK_ERROR_MAX))
     }
 
     /// Returns the scope of the next requested run.
-    pub(crate) fn next(&self) -> Option<RequestedScope> {
+    pub fn next(&self) -> Option<RequestedScope> {
         let accounts: Option<Vec<_>> = self.waiting.iter().map(|request| request.account).collect();
         let Some(mut accounts) = accounts else {
             return Some(RequestedScope::All);
@@ -108,14 +108,14 @@ impl BackupRequests {
     }
 
     /// Records the start of a run and returns its progress counters.
-    pub(crate) fn begin(&mut self) -> Arc<Progress> {
+    pub fn begin(&mut self) -> Arc<Progress> {
         let progress = Arc::<Progress>::default();
         self.running = Some(Arc::clone(&progress));
         progress
     }
 
     /// Records the end of the run that started at `began`. `saved` is its scope, or `None` if it failed.
-    pub(crate) fn end(&mut self, began: Timestamp, saved: Option<RequestedScope>) {
+    pub fn end(&mut self, began: Timestamp, saved: Option<RequestedScope>) {
         let (Some(running), Some(requested)) = (self.running.take(), saved) else {
             return;
         };
@@ -161,71 +161,5 @@ fn snapshot_progress(progress: &Progress) -> BackupProgress {
         accounts: progress.accounts.load(Ordering::Relaxed),
         bytes: progress.bytes.load(Ordering::Relaxed),
         failure: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn request(since: u64, account: Option<u8>) -> BackupRequest {
-        BackupRequest {
-            since: Timestamp(since),
-            account: account.map(|number| AccountId([number; 16])),
-        }
-    }
-
-    #[test]
-    fn result_counts_the_mail_of_all_runs_since_the_request() {
-        let mut requests = BackupRequests::default();
-        for (began, bytes) in [(4, 7), (5, 100), (6, 0)] {
-            requests.begin().bytes.store(bytes, Ordering::Relaxed);
-            requests.end(Timestamp(began), Some(RequestedScope::All));
-        }
-        assert_eq!(requests.submit(request(5, None)).bytes, 100);
-        assert_eq!(requests.submit(request(6, None)).bytes, 0);
-    }
-
-    #[test]
-    fn request_is_fulfilled_by_run_that_starts_after_it() {
-        let mut requests = BackupRequests::default();
-        assert_eq!(requests.next(), None);
-        assert!(!requests.submit(request(5, Some(1))).is_done);
-        assert!(!requests.submit(request(5, Some(1))).is_done);
-        let one = RequestedScope::Accounts(vec![AccountId([1; 16])]);
-        assert_eq!(requests.next(), Some(one.clone()));
-        requests.begin();
-        requests.end(Timestamp(4), Some(one.clone()));
-        assert!(
-            !requests.submit(request(5, Some(1))).is_done,
-            "the run started before the request"
-        );
-        requests.begin().accounts.store(1, Ordering::Relaxed);
-        assert_eq!(requests.submit(request(5, Some(1))).accounts, 1);
-        requests.end(Timestamp(5), Some(one));
-        assert!(requests.submit(request(5, Some(1))).is_done);
-        assert_eq!(requests.next(), None);
-        assert!(
-            !requests.submit(request(5, None)).is_done,
-            "the run did not include all accounts"
-        );
-        assert_eq!(requests.next(), Some(RequestedScope::All));
-        requests.begin();
-        requests.end(Timestamp(6), None);
-        requests.fail("no bucket".to_owned(), Timestamp(9));
-        let reported = requests.submit(request(5, None)).failure;
-        assert_eq!(reported.as_deref(), Some("no bucket"));
-        assert!(requests.is_paused(Timestamp(8)) && !requests.is_paused(Timestamp(9)));
-        assert_eq!(requests.submit(request(6, None)).failure, None);
-        assert!(
-            !requests.is_paused(Timestamp(8)),
-            "a new request cancels the backoff"
-        );
-        requests.begin();
-        requests.end(Timestamp(7), Some(RequestedScope::All));
-        assert!(
-            requests.submit(request(6, Some(9))).is_done,
-            "the run included all accounts"
-        );
     }
 }

@@ -15,7 +15,7 @@ mod lease;
 mod mailbox_ids;
 mod messages;
 mod origins;
-mod outlook;
+pub(crate) mod outlook;
 mod parts;
 mod point_in_time;
 mod present;

@@ -4,21 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use backup::{LogArchive, Scope};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use jobs::{Job, Round, Schedule};
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, StoreError};
-use replicas::BlockingWork;
+use replicas::{BlockingWork, GroupFailures, Replication};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use topology::Epoch;
 
 use crate::agent::{BackupAgent, GroupBackup};
+use crate::health::Failures;
 use crate::requests::RequestedScope;
+use crate::witness::LOG_HEADS;
 
 /// How often entries are read from the logs. Short enough to precede a purge, however busy a group is.
 const TAKE_INTERVAL: Duration = Duration::from_secs(2);
@@ -26,7 +31,9 @@ const TAKE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const CONCURRENT_GROUPS_MAX: usize = 8;
 /// How often to check whether a run is due.
 const RUN_INTERVAL: Duration = Duration::from_secs(10);
-/// Backoff after a failure.
+const LOG: Schedule = Schedule::new("backup_log", Duration::ZERO, Duration::ZERO);
+const RUNS: Schedule = Schedule::new("backup_runs", RUN_INTERVAL, RUN_INTERVAL);
+/// A group's backoff after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(30);
 /// While the backup lacks bodies, the interval between runs doubles from [`RETRY_BACKOFF`] to this.
 const INCOMPLETE_INTERVAL_MAX: Duration = Duration::from_hours(1);
@@ -41,6 +48,67 @@ enum Due {
     Time,
     /// An administrator's request.
     Request(RequestedScope),
+}
+
+/// Saves the entries of each group independently, so that a slow upload delays no other group.
+struct LogBackup<'a> {
+    agent: &'a BackupAgent,
+    permits: &'a Semaphore,
+    saving: FuturesUnordered<BoxFuture<'a, GroupId>>,
+    busy: BTreeSet<GroupId>,
+}
+
+#[async_trait]
+impl Job for LogBackup<'_> {
+    /// Lasts for the whole interval, because only it drives the uploads.
+    async fn round(&mut self) -> Round {
+        let end = Instant::now() + TAKE_INTERVAL;
+        let Self { agent, permits, .. } = *self;
+        agent.publish_health();
+        for (id, group) in agent.tracked_groups() {
+            if self.busy.insert(id) {
+                self.saving.push(Box::pin(async move {
+                    let _permit = permits.acquire().await;
+                    agent.save_or_hand_off(id, &group).await;
+                    id
+                }));
+            }
+        }
+        while let Ok(Some(id)) = timeout_at(end, self.saving.next()).await {
+            self.busy.remove(&id);
+        }
+        sleep_until(end).await;
+        agent
+            .standing_failures(|failures| &failures.entries)
+            .into_round(Duration::ZERO)
+    }
+}
+
+/// Makes the runs that are scheduled or requested.
+struct BackupRuns<'a>(&'a BackupAgent);
+
+#[async_trait]
+impl Job for BackupRuns<'_> {
+    async fn round(&mut self) -> Round {
+        let agent = self.0;
+        // Sequentially, to leave disk and network capacity for mail.
+        for (id, group) in agent.led_groups() {
+            if group.requests.lock().is_paused(agent.store.steady_now()) {
+                continue;
+            }
+            if let Err(error) = agent.save_accounts_of(id, &group).await {
+                let failure = agent.record_failure(id, &group, &error);
+                group.failures.lock().accounts = failure;
+            }
+        }
+        agent
+            .standing_failures(|failures| &failures.accounts)
+            .into_round(RUN_INTERVAL)
+    }
+
+    async fn woken(&mut self) {
+        self.0.requested.notified().await;
+    }
 }
 
 impl BackupAgent {
@@ -62,10 +130,18 @@ impl BackupAgent {
         let work = async {
             self.replicas.topology_cache().reached(Epoch(1)).await;
             self.load_boot_indexes().await;
+            let jobs = self.replicas.jobs();
+            let permits = Semaphore::new(CONCURRENT_GROUPS_MAX);
+            let log = LogBackup {
+                agent: self,
+                permits: &permits,
+                saving: FuturesUnordered::new(),
+                busy: BTreeSet::new(),
+            };
             tokio::join!(
-                self.save_entries(),
-                self.save_accounts(),
-                self.keep_log_heads(),
+                jobs.drive(LOG, Box::new(log)),
+                jobs.drive(RUNS, Box::new(BackupRuns(self))),
+                jobs.drive(LOG_HEADS, Box::new(|| self.keep_log_heads())),
                 self.monitor_destination()
             )
         };
@@ -125,28 +201,15 @@ impl BackupAgent {
         self.groups.lock().clone()
     }
 
-    /// Saves the entries of each group independently, so that a slow upload delays no other group.
-    async fn save_entries(&self) {
-        let mut due = tokio::time::interval(TAKE_INTERVAL);
-        due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let permits = &Semaphore::new(CONCURRENT_GROUPS_MAX);
-        let (mut saving, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
-        loop {
-            tokio::select! {
-                _ = due.tick() => {
-                    self.publish_health();
-                    let groups = self.tracked_groups().into_iter();
-                    saving.extend(groups.filter(|(id, _)| busy.insert(*id)).map(|(id, group)| async move {
-                        let _permit = permits.acquire().await;
-                        self.save_or_hand_off(id, &group).await;
-                        id
-                    }));
-                }
-                Some(id) = saving.next() => {
-                    busy.remove(&id);
-                }
+    /// Returns the first of the failures that `failure` selects in the groups that this node leads. Each group has its own backoff.
+    fn standing_failures(&self, failure: fn(&Failures) -> &Option<String>) -> GroupFailures {
+        let mut failures = GroupFailures::default();
+        for (id, group) in self.led_groups() {
+            if let Some(cause) = failure(&group.failures.lock()) {
+                failures.add(id, cause);
             }
         }
+        failures
     }
 
     async fn save_or_hand_off(&self, id: GroupId, group: &GroupBackup) {
@@ -212,27 +275,6 @@ impl BackupAgent {
         // Runs now have a timeline to write to.
         self.requested.notify_one();
         Ok(opened)
-    }
-
-    async fn save_accounts(&self) {
-        let mut due = tokio::time::interval(RUN_INTERVAL);
-        due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                _ = due.tick() => {}
-                () = self.requested.notified() => {}
-            }
-            // Sequentially, to leave disk and network capacity for mail.
-            for (id, group) in self.led_groups() {
-                if group.requests.lock().is_paused(self.store.steady_now()) {
-                    continue;
-                }
-                if let Err(error) = self.save_accounts_of(id, &group).await {
-                    let failure = self.record_failure(id, &group, &error);
-                    group.failures.lock().accounts = failure;
-                }
-            }
-        }
     }
 
     /// Performs a backup run of a group if one is scheduled or requested.

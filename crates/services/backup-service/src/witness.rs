@@ -7,6 +7,7 @@ use std::time::Duration;
 use backup::{Position, Repository, Writer};
 use consensus::LogPosition;
 use futures::{StreamExt, TryStreamExt, stream};
+use jobs::{NEVER, Round, Schedule};
 use mailstore::StoreError;
 
 use crate::agent::BackupAgent;
@@ -17,6 +18,8 @@ const CONCURRENT_READS: usize = 16;
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const LOG_HEADS: Schedule =
+    Schedule::new("backup_log_heads", HEAD_INTERVAL, HEAD_INTERVAL).starting_after(HEAD_INTERVAL);
 
 impl BackupAgent {
     /// Tells the replicas what the destination has, once. A process that has had the current history cannot lose it, so whatever
@@ -69,20 +72,14 @@ impl BackupAgent {
     }
 
     /// Keeps the entries around this start until the node writes to the backup. They may be purged before it can be asked.
-    pub(crate) async fn keep_log_heads(&self) {
-        loop {
-            tokio::time::sleep(HEAD_INTERVAL).await;
-            let is_writer = self.attached.lock().is_some();
-            let starts = match is_writer {
-                true => &BTreeMap::new(),
-                false => &self.start_indexes,
-            };
-            match self.replicas.keep_log_heads(starts).await {
-                Ok(()) if is_writer => return,
-                Ok(()) => {}
-                Err(error) => tracing::debug!(%error, "failed to save the heads of the logs; retrying"),
-            }
+    pub(crate) async fn keep_log_heads(&self) -> Round {
+        let is_writer = self.attached.lock().is_some();
+        if is_writer {
+            self.replicas.keep_log_heads(&BTreeMap::new()).await?;
+            return Ok(NEVER);
         }
+        self.replicas.keep_log_heads(&self.start_indexes).await?;
+        Ok(HEAD_INTERVAL)
     }
 
     /// Fails if the destination contradicts this node, which then must not write there.

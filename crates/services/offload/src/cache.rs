@@ -1,39 +1,39 @@
 //! Keeps a node's cache of offloaded mail small and recent.
 
+use std::sync::Arc;
 use std::time::Duration;
+
+use jobs::{Round, Runner, Schedule};
 
 use crate::offloader::Offloader;
 
 /// Interval between checks whether the cache must give way to mail.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+const TRIM: Schedule =
+    Schedule::new("offload_cache_trim", TRIM_INTERVAL, TRIM_INTERVAL).starting_after(TRIM_INTERVAL);
 
 impl Offloader {
-    /// Keeps the cache off a disk that mail has nearly filled. Never returns.
-    pub(crate) async fn trim_cache(&self) {
-        loop {
-            tokio::time::sleep(TRIM_INTERVAL).await;
-            let store = self.store.clone();
-            let trim = move || store.content_store().trim_cache();
-            if let Err(error) = self.store.content_pool().run(trim).await.flatten() {
-                tracing::debug!(%error, "failed to trim the cache of offloaded mail; will retry");
-            }
-        }
+    pub(crate) fn spawn_cache_jobs(self: &Arc<Self>, runner: &mut Runner) {
+        self.spawn(runner, TRIM, Self::trim_cache);
+        let delay = self.options.times.claim_interval;
+        let ageing =
+            Schedule::new("offload_cache_ageing", self.retry_interval(), delay).starting_after(delay);
+        self.spawn(runner, ageing, Self::age_cache);
     }
 
-    /// Drops cached bodies within two intervals, so that deleted mail does not stay on the nodes. Never returns.
-    pub(crate) async fn age_cache(&self) {
-        let mut pause = self.options.times.claim_interval;
-        loop {
-            tokio::time::sleep(pause).await;
-            let store = self.store.clone();
-            let aged = self
-                .store
-                .content_pool()
-                .run(move || store.content_store().age_cache());
-            if let Err(error) = aged.await.flatten() {
-                tracing::warn!(%error, "failed to age the cache of offloaded mail");
-            }
-            pause = self.options.times.run_pause;
-        }
+    /// Keeps the cache off a disk that mail has nearly filled.
+    async fn trim_cache(self: Arc<Self>) -> Round {
+        let store = self.store.clone();
+        let trim = move || store.content_store().trim_cache();
+        self.store.content_pool().run(trim).await??;
+        Ok(TRIM_INTERVAL)
+    }
+
+    /// Drops cached bodies within two rounds, so that deleted mail does not stay on the nodes.
+    async fn age_cache(self: Arc<Self>) -> Round {
+        let store = self.store.clone();
+        let age = move || store.content_store().age_cache();
+        self.store.content_pool().run(age).await??;
+        Ok(self.options.times.run_pause)
     }
 }

@@ -1,8 +1,10 @@
 //! Establishes that the bucket is this cluster's, and that no copy of the cluster uses it too; see [`BucketClaim`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use jobs::{Round, Runner, Schedule};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::{BlobId, GroupId, StoreError};
 use packs::{Bucket, BucketError, ObjectName};
@@ -36,40 +38,41 @@ pub(crate) enum Found {
 }
 
 impl Offloader {
-    /// Renews the claim whenever it is due. Never returns.
-    pub(crate) async fn keep_claim(&self) {
+    pub(crate) fn spawn_claim(self: &Arc<Self>, runner: &mut Runner) {
+        let retry = self.retry_interval().min(RETRY_PAUSE) + self.poll_interval();
+        self.spawn(
+            runner,
+            Schedule::new("offload_claim", retry, retry),
+            Self::keep_claim,
+        );
+    }
+
+    /// Renews the claim if it is due.
+    async fn keep_claim(self: Arc<Self>) -> Round {
         let interval = self.options.times.claim_interval;
-        loop {
-            let claim = self.known_claim();
-            let now = self.store.steady_now();
-            let is_fresh = |token: &ClaimToken| {
-                now.before(interval) < token.time() && token.time() < now.after(CLOCK_ERROR_MAX)
-            };
-            let is_recent = claim.found.is_some() && claim.issued.last().is_some_and(is_fresh);
-            let renewed = match self.is_finalized() && !is_recent && !self.backup.may_be_copy() {
-                true => self.renew_claim().await.map(|()| true),
-                false => Ok(false),
-            };
-            let failure = renewed
-                .clone()
-                .err()
-                .filter(|error| !matches!(error, OffloadError::Store(_)));
-            self.state.lock().claim_failure.clone_from(&failure);
-            match failure {
-                // The first token counts once it has been read back.
-                None if renewed == Ok(true)
-                    && self.known_claim().found.is_none()
-                    && claim.issued.is_empty() =>
-                {
-                    continue;
-                }
-                None | Some(OffloadError::NotClaimedYet) => {}
-                Some(error) => {
-                    tracing::error!(%error, "failed to renew the claim to the bucket of offloaded mail");
-                    tokio::time::sleep((interval / 12).min(RETRY_PAUSE)).await;
-                }
+        let claim = self.known_claim();
+        let now = self.store.steady_now();
+        let is_fresh = |token: &ClaimToken| {
+            now.before(interval) < token.time() && token.time() < now.after(CLOCK_ERROR_MAX)
+        };
+        let is_recent = claim.found.is_some() && claim.issued.last().is_some_and(is_fresh);
+        let is_due = self.is_finalized() && !is_recent && !self.backup.may_be_copy();
+        let renewed = if is_due { self.renew_claim().await } else { Ok(()) };
+        // The first token counts once it has been read back.
+        let is_first =
+            is_due && renewed.is_ok() && self.known_claim().found.is_none() && claim.issued.is_empty();
+        // Every node but the leader of group 0 gets an error of the store.
+        let failure = renewed
+            .err()
+            .filter(|error| !matches!(error, OffloadError::Store(_)));
+        self.state.lock().claim_failure.clone_from(&failure);
+        match failure {
+            None if is_first => Ok(Duration::ZERO),
+            None | Some(OffloadError::NotClaimedYet) => Ok(self.poll_interval()),
+            Some(error) => {
+                tracing::error!(%error, "failed to renew the claim to the bucket of offloaded mail");
+                Err(error.into())
             }
-            self.pause().await;
         }
     }
 
@@ -170,15 +173,17 @@ impl Offloader {
     pub(crate) async fn await_claim(&self) -> Result<(), OffloadError> {
         for _ in 0..AWAITED_POLLS {
             match self.check_claim().await {
-                Err(OffloadError::NotCurrent | OffloadError::NotClaimedYet) => self.pause().await,
+                Err(OffloadError::NotCurrent | OffloadError::NotClaimedYet) => {
+                    tokio::time::sleep(self.poll_interval()).await
+                }
                 checked => return checked,
             }
         }
         self.check_claim().await
     }
 
-    async fn pause(&self) {
-        tokio::time::sleep(POLL_INTERVAL.min(self.options.times.claim_interval / 4)).await;
+    fn poll_interval(&self) -> Duration {
+        POLL_INTERVAL.min(self.options.times.claim_interval / 4)
     }
 
     /// Saves the log of a group up to now, so that no body leaves the nodes before the backup has it.

@@ -32,3 +32,10 @@ pub use options::{OffloadOptions, OffloadTimes};
 pub use probe::probe;
 pub use scrub::SavedBodies;
 pub use survey::OffloadStats;
+
+/// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.
+#[doc(hidden)]
+pub mod internals {
+    pub use crate::plan::{OldPack, Rules};
+    pub use crate::scrub::is_due;
+}

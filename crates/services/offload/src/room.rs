@@ -1,9 +1,11 @@
 //! Frees a disk that is close to its reserve, without waiting for the daily run and the daily sweep.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use jobs::{Round, Runner, Schedule};
 use mailstore::ports::Administration;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::{BlobId, GroupId, StoreError};
@@ -12,9 +14,12 @@ use replicas::is_not_here;
 use tokio::time::{Instant, sleep};
 use topology::OffloadPhase;
 
+use crate::error::OffloadError;
 use crate::offloader::Offloader;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const SCHEDULE: Schedule =
+    Schedule::new("offload_room", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
 /// An offloaded body stays at least this long after it was stored, for the entry that follows a new upload of it.
 const GRACE_MAX: Duration = Duration::from_secs(30);
 /// A round that frees nothing is repeated after this time, or after ten times its scans if that is longer.
@@ -51,18 +56,23 @@ impl Offloader {
         Ok(short.map(|(node, _)| node))
     }
 
-    /// Makes room whenever this node lacks it. Never returns.
-    pub(crate) async fn keep_room(&self) {
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let claim = self.known_claim();
-            if self.has_room() || claim.found.is_none() || claim.phase != OffloadPhase::Offloading {
-                self.state.lock().stalled_by = None;
-                continue;
-            }
-            let pause = self.make_room().await;
-            self.await_room(pause).await;
+    pub(crate) fn spawn_making_room(self: &Arc<Self>, runner: &mut Runner) {
+        self.spawn(runner, SCHEDULE, Self::keep_room);
+    }
+
+    /// Makes room if this node lacks it.
+    async fn keep_room(self: Arc<Self>) -> Round {
+        let claim = self.known_claim();
+        if self.has_room() || claim.found.is_none() || claim.phase != OffloadPhase::Offloading {
+            self.state.lock().stalled_by = None;
+            return Ok(POLL_INTERVAL);
         }
+        let pause = self.make_room().await;
+        self.await_room(pause).await;
+        self.stalled_by().map_or(
+            Ok(POLL_INTERVAL),
+            |cause| Err(OffloadError::Stalled(cause).into()),
+        )
     }
 
     /// Offloads and releases what it can, and returns the pause before the next attempt.

@@ -1,10 +1,14 @@
 //! The background jobs, and the daily run over the groups that a node leads.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
+use replicas::GroupFailures;
 
 use crate::error::OffloadError;
 use crate::offloader::Offloader;
@@ -13,26 +17,56 @@ use crate::tally::{Tally, is_deposed};
 /// Pause before a group that waits for its backup or for a node is tried again. Its failure is reported until then.
 const PAUSED_RETRY_DELAY: Duration = Duration::from_secs(15);
 
-impl Offloader {
-    /// Keeps the claim to the bucket, and runs on schedule. Never returns, and is cancel-safe.
-    pub async fn maintain(&self) {
-        let runs = async {
-            loop {
-                let _ =
-                    tokio::time::timeout(self.options.times.claim_interval / 12, self.until_paused()).await;
-                self.run_due_groups().await;
+/// Makes the daily runs, and repeats those that have failed.
+struct Runs(Arc<Offloader>);
+
+#[async_trait]
+impl Job for Runs {
+    async fn round(&mut self) -> Round {
+        self.0.run_due_groups().await;
+        // Each group has its own time for a retry, until which its failure stands.
+        let mut failures = GroupFailures::default();
+        for (group, state) in &self.0.state.lock().groups {
+            if let Some(error) = &state.failure {
+                failures.add(*group, error);
             }
-        };
-        tokio::join!(
-            self.keep_claim(),
-            self.scrub_suspects(),
-            self.recall_damage(),
-            self.keep_room(),
-            self.store.read_ahead(),
-            self.age_cache(),
-            self.trim_cache(),
-            runs
-        );
+        }
+        failures.into_round(self.0.retry_interval())
+    }
+
+    async fn woken(&mut self) {
+        self.0.until_paused().await;
+    }
+}
+
+impl Offloader {
+    /// Starts the jobs that keep the claim to the bucket, offload old mail, and look after the packs and the cache.
+    pub fn spawn_jobs(self: &Arc<Self>, runner: &mut Runner) {
+        let interval = self.retry_interval();
+        let runs = Schedule::new("offload_runs", interval, interval).starting_after(interval);
+        runner.spawn(runs, Runs(Arc::clone(self)));
+        self.spawn_claim(runner);
+        self.spawn_scrub(runner);
+        self.spawn_making_room(runner);
+        self.spawn_cache_jobs(runner);
+    }
+
+    /// Starts a job without a state of its own.
+    pub(crate) fn spawn<F>(
+        self: &Arc<Self>,
+        runner: &mut Runner,
+        schedule: Schedule,
+        round: fn(Arc<Self>) -> F,
+    ) where
+        F: Future<Output = Round> + Send + 'static,
+    {
+        let offloader = Arc::clone(self);
+        runner.spawn(schedule, move || round(Arc::clone(&offloader)));
+    }
+
+    /// Returns the interval at which work that has failed is looked at again.
+    pub(crate) fn retry_interval(&self) -> Duration {
+        self.options.times.claim_interval / 12
     }
 
     async fn until_paused(&self) {

@@ -1,15 +1,19 @@
 //! Finds missing and damaged objects, and replaces their packs with the help of the backup.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::offload::{PackCommand, PackId, PackState};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
+use replicas::GroupFailures;
 use tokio::time::Instant;
 
 use crate::error::OffloadError;
@@ -21,6 +25,11 @@ use crate::tally::Tally;
 /// Interval between checks for packs that readers could not use.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const DAMAGE: Schedule = Schedule::new(
+    "offload_damage",
+    LEADERSHIP_POLL_INTERVAL,
+    LEADERSHIP_POLL_INTERVAL,
+);
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
@@ -49,7 +58,7 @@ pub trait SavedBodies: Send + Sync + 'static {
 }
 
 /// Returns whether a run at this time scrubs a pack. The random end of its ID gives it one run in each period, so no state is needed.
-pub(crate) fn is_due(id: PackId, now: Timestamp, times: OffloadTimes) -> bool {
+pub fn is_due(id: PackId, now: Timestamp, times: OffloadTimes) -> bool {
     let pause = times.run_pause.as_millis().max(1);
     let runs = (times.scrub_period.as_millis() / pause).max(1);
     u128::from_be_bytes(id.0) % runs == u128::from(now.0) / pause % runs
@@ -121,19 +130,22 @@ impl Offloader {
         Ok(())
     }
 
-    /// Learns the recorded damage of each group as soon as this node leads it. Never returns.
-    pub(crate) async fn recall_damage(&self) {
-        let mut known = BTreeSet::new();
-        loop {
-            let led = self.led_groups();
-            known.retain(|group| led.contains(group));
-            for group in led {
-                if !known.contains(&group) && self.read_damage(group).await.is_ok() {
-                    known.insert(group);
-                }
-            }
-            tokio::time::sleep(LEADERSHIP_POLL_INTERVAL).await;
-        }
+    pub(crate) fn spawn_scrub(self: &Arc<Self>, runner: &mut Runner) {
+        let damage = RecordedDamage {
+            offloader: Arc::clone(self),
+            known: BTreeSet::new(),
+        };
+        runner.spawn(DAMAGE, damage);
+        let interval = SUSPECT_INTERVAL.min(self.retry_interval());
+        let suspects = Suspects {
+            offloader: Arc::clone(self),
+            interval,
+            tried: BTreeMap::new(),
+        };
+        runner.spawn(
+            Schedule::new("offload_repairs", interval, interval).starting_after(interval),
+            suspects,
+        );
     }
 
     async fn read_damage(&self, group: GroupId) -> Result<(), StoreError> {
@@ -160,42 +172,64 @@ impl Offloader {
             self.state.lock().damaged.remove(&(account, id));
         }
     }
+}
 
-    /// Scrubs the packs that readers could not use. One that is not repaired comes back with its next reader. Never returns.
-    pub(crate) async fn scrub_suspects(&self) {
-        let mut tried = BTreeMap::<PackId, Instant>::new();
-        loop {
-            tokio::time::sleep(SUSPECT_INTERVAL.min(self.options.times.claim_interval / 12)).await;
-            tried.retain(|_, at| at.elapsed() < self.options.times.claim_interval / 12);
-            for (account, suspect) in self.store.take_suspect_packs() {
-                // A failed repair makes its pack a suspect again, as does each reader of a lost body.
-                if tried.contains_key(&suspect) {
-                    continue;
+/// Learns the recorded damage of each group as soon as this node leads it.
+struct RecordedDamage {
+    offloader: Arc<Offloader>,
+    known: BTreeSet<GroupId>,
+}
+
+#[async_trait]
+impl Job for RecordedDamage {
+    async fn round(&mut self) -> Round {
+        let led = self.offloader.led_groups();
+        self.known.retain(|group| led.contains(group));
+        let mut failures = GroupFailures::default();
+        for group in led {
+            if !self.known.contains(&group) {
+                let read = self.offloader.read_damage(group).await;
+                if read.is_ok() {
+                    self.known.insert(group);
                 }
-                tried.insert(suspect, Instant::now());
-                let (owner, _turn) = ((self.store.group_of(account), account), self.turn.lock().await);
-                if self.store.replication().leads(owner.0)
-                    && let Err(error) = self
-                        .scrub(owner, move |id| id == suspect, &Tally::default())
-                        .await
-                {
-                    tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
-                }
+                failures.note(group, read);
             }
         }
+        failures.into_round(LEADERSHIP_POLL_INTERVAL)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Scrubs the packs that readers could not use. One that is not repaired comes back with its next reader.
+struct Suspects {
+    offloader: Arc<Offloader>,
+    interval: Duration,
+    tried: BTreeMap<PackId, Instant>,
+}
 
-    #[test]
-    fn each_pack_is_due_once_in_a_period() {
-        let times = OffloadTimes::default();
-        for id in [PackId::new(1, [7; 12]), PackId::new(2, [200; 12])] {
-            let days = (0..180).map(|day| Timestamp(1_700_000_000_000).after(times.run_pause * day));
-            assert_eq!(days.filter(|now| is_due(id, *now, times)).count(), 2);
+#[async_trait]
+impl Job for Suspects {
+    async fn round(&mut self) -> Round {
+        let offloader = &self.offloader;
+        self.tried
+            .retain(|_, at| at.elapsed() < offloader.retry_interval());
+        let mut failures = GroupFailures::default();
+        for (account, suspect) in offloader.store.take_suspect_packs() {
+            // A failed repair makes its pack a suspect again, as does each reader of a lost body.
+            if self.tried.contains_key(&suspect) {
+                continue;
+            }
+            self.tried.insert(suspect, Instant::now());
+            let group = offloader.store.group_of(account);
+            let _turn = offloader.turn.lock().await;
+            if offloader.store.replication().leads(group)
+                && let Err(error) = offloader
+                    .scrub((group, account), move |id| id == suspect, &Tally::default())
+                    .await
+            {
+                tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
+                failures.add(group, error);
+            }
         }
+        failures.into_round(self.interval)
     }
 }

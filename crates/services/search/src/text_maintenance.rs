@@ -12,15 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account_store::{AccountStore, GroupContent, tables};
+use async_trait::async_trait;
 use consensus::CallCost;
 use fts::ContentKey;
 use futures::future::{BoxFuture, join_all};
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq, Rejection, StoreError};
 use mailstore_engine::read;
-use replicas::{ContentUsage, ReferencedBlobs};
+use replicas::{ContentUsage, GroupFailures, ReferencedBlobs};
 use router::Router;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::service::SearchService;
@@ -61,6 +63,47 @@ impl IndexSpace {
     }
 }
 
+const COMPLETION: Schedule =
+    Schedule::new("index_completion", GROWTH_DELAY, GROWTH_INTERVAL).starting_after(GROWTH_DELAY);
+const SPACE_CHECK: Schedule = Schedule::new("index_space", SPACE_CHECK_INTERVAL, SPACE_CHECK_INTERVAL);
+
+/// Completes all indexes periodically, and one at once after a request to rebuild it.
+struct IndexCompletion {
+    service: Arc<SearchService>,
+    indexes: Arc<TextIndexes>,
+    router: Router,
+    /// When all are completed next. It stays in the past while that fails.
+    due: Instant,
+    rebuild: Option<GroupId>,
+}
+
+#[async_trait]
+impl Job for IndexCompletion {
+    async fn round(&mut self) -> Round {
+        let began = Instant::now();
+        let rebuild = self.rebuild.take();
+        let groups = rebuild.map_or_else(|| self.service.store.replication().groups(), |group| vec![group]);
+        let mut failures = GroupFailures::default();
+        for group in groups {
+            failures.note(
+                group,
+                self.service
+                    .complete_index(&self.indexes, &self.router, group)
+                    .await,
+            );
+        }
+        failures.into_result()?;
+        if rebuild.is_none() {
+            self.due = began + GROWTH_INTERVAL;
+        }
+        Ok(self.due.saturating_duration_since(Instant::now()))
+    }
+
+    async fn woken(&mut self) {
+        self.rebuild = Some(self.indexes.next_rebuild().await);
+    }
+}
+
 impl SearchService {
     /// Indexes queued messages until the token is cancelled.
     pub fn index_queued_messages<'a>(&'a self, stop: &'a CancellationToken) -> BoxFuture<'a, ()> {
@@ -96,36 +139,35 @@ impl SearchService {
         IndexSpace::on(self.store.content_store().usage())
     }
 
-    /// Discards indexes one at a time while mail needs the disk space, until the token is cancelled.
-    pub fn reclaim_index_space<'a>(&'a self, stop: &'a CancellationToken) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            let Some(indexes) = self.text_indexes() else {
-                return;
-            };
-            let mut due = tokio::time::interval(SPACE_CHECK_INTERVAL);
-            due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                // Both branches are cancel-safe.
-                tokio::select! {
-                    biased;
-                    () = stop.cancelled() => return,
-                    _ = due.tick() => {}
-                }
-                if self.index_space() != IndexSpace::Exhausted {
-                    continue;
-                }
-                // Not on the indexing thread, which may be busy for a long time.
-                let indexes = Arc::clone(&indexes);
-                if let Err(error) = self
-                    .store
-                    .content_pool()
-                    .run(move || indexes.discard_largest())
-                    .await
-                {
-                    tracing::debug!(%error, "failed to discard a full-text index to free disk space; will retry");
-                }
-            }
-        })
+    /// Starts the jobs that complete the indexes, and discard them while mail needs the disk space. The router reaches the other replicas.
+    pub fn spawn_jobs(self: &Arc<Self>, runner: &mut Runner, router: &Router) {
+        let Some(indexes) = self.text_indexes() else {
+            return;
+        };
+        let completion = IndexCompletion {
+            service: Arc::clone(self),
+            indexes: Arc::clone(&indexes),
+            router: router.clone(),
+            due: Instant::now() + GROWTH_DELAY,
+            rebuild: None,
+        };
+        runner.spawn(COMPLETION, completion);
+        let service = Arc::clone(self);
+        runner.spawn(SPACE_CHECK, move || {
+            Arc::clone(&service).reclaim_index_space(Arc::clone(&indexes))
+        });
+    }
+
+    /// Discards one index if mail needs the disk space.
+    async fn reclaim_index_space(self: Arc<Self>, indexes: Arc<TextIndexes>) -> Round {
+        if self.index_space() == IndexSpace::Exhausted {
+            // Not on the indexing thread, which may be busy for a long time.
+            self.store
+                .content_pool()
+                .run(move || indexes.discard_largest())
+                .await?;
+        }
+        Ok(SPACE_CHECK_INTERVAL)
     }
 
     async fn index_batch(
@@ -150,42 +192,6 @@ impl SearchService {
             Ok(Err(error)) => tracing::warn!(%error, "failed to index messages; will retry"),
             Err(error) => tracing::warn!(%error, "failed to schedule indexing; will retry"),
         }
-    }
-
-    /// Completes the indexes periodically, and immediately after a rebuild request, until the token is cancelled. The
-    /// router reaches the other replicas.
-    pub fn complete_indexes<'a>(
-        &'a self,
-        router: &'a Router,
-        stop: &'a CancellationToken,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            let Some(indexes) = self.text_indexes() else {
-                return;
-            };
-            let mut due = tokio::time::interval_at(Instant::now() + GROWTH_DELAY, GROWTH_INTERVAL);
-            due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                let work = async {
-                    // Both branches are cancel-safe.
-                    let groups = tokio::select! {
-                        group = indexes.next_rebuild() => vec![group],
-                        _ = due.tick() => self.store.replication().groups(),
-                    };
-                    for group in groups {
-                        if let Err(error) = self.complete_index(&indexes, router, group).await {
-                            tracing::debug!(group = group.0, %error, "failed to complete a full-text index; will retry");
-                        }
-                    }
-                };
-                // Interrupted work is repeated after the next start.
-                tokio::select! {
-                    biased;
-                    () = stop.cancelled() => return,
-                    () = work => {}
-                }
-            }
-        })
     }
 
     /// Queues all messages that are missing from a group's index.

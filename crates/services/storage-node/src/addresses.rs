@@ -45,13 +45,24 @@ impl Node {
         }
         let mut outcome = Ok(settled);
         for &group in groups {
-            unsettled.found.retain(|(of, _)| *of != group);
-            if self.store.replication().leads(group) {
-                let found = self.find_unsettled(router, group, unsettled).await;
-                outcome = outcome.and_then(|settled| found.map(|()| settled));
-            }
+            let found = self.note_unsettled(router, unsettled, group).await;
+            outcome = outcome.and_then(|settled| found.map(|()| settled));
         }
         outcome
+    }
+
+    /// Replaces what is known to be unsettled in a group, for the next call of [`settle_addresses`](Self::settle_addresses).
+    pub(crate) async fn note_unsettled(
+        &self,
+        router: &AccountRouter,
+        unsettled: &mut UnsettledAddresses,
+        group: GroupId,
+    ) -> Result<(), StoreError> {
+        unsettled.found.retain(|(of, _)| *of != group);
+        if self.store.replication().leads(group) {
+            self.find_unsettled(router, group, unsettled).await?;
+        }
+        Ok(())
     }
 
     async fn find_unsettled(

@@ -5,6 +5,7 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::account_lists::{AddressPage, NamedAccount, SMALL_DOMAIN_ACCOUNTS_MAX, Survey};
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
@@ -13,6 +14,8 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
+use replicas::GroupFailures;
+use tokio::time::{Instant, sleep_until};
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -24,6 +27,10 @@ const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
 /// Pause between the searches for domains that lack their lists of accounts, and between the checks of the feature level before that.
 const MISSING_LISTS_PAUSE: Duration = Duration::from_mins(10);
 const FEATURE_LEVEL_PAUSE: Duration = Duration::from_secs(5);
+const MISSING_LISTS: Schedule = Schedule::new("domain_lists", Duration::from_mins(1), MISSING_LISTS_PAUSE);
+const PENDING_POLICIES: Schedule =
+    Schedule::new("domain_policies", Duration::from_mins(1), PENDING_POLICY_PAUSE)
+        .starting_after(PENDING_POLICY_PAUSE);
 
 #[async_trait]
 impl NodeTenants for Node {
@@ -159,29 +166,30 @@ impl Node {
         outcome
     }
 
-    /// Scans the domains that lack their lists of accounts, without waiting for the daily scan: after an upgrade, or when one has grown
-    /// large. Never returns.
-    pub(crate) async fn complete_lists(&self, router: &AccountRouter) {
-        while self.store.feature_level() < FeatureLevel::CONSOLE || !self.has_domain_index() {
-            tokio::time::sleep(FEATURE_LEVEL_PAUSE).await;
+    pub(crate) fn spawn_domain_jobs(&self, runner: &mut Runner, router: &AccountRouter) {
+        let lists = MissingLists {
+            node: self.clone(),
+            router: router.clone(),
+            not_before: Instant::now(),
+        };
+        runner.spawn(MISSING_LISTS, lists);
+        let node = self.clone();
+        let router = router.clone();
+        runner.spawn(PENDING_POLICIES, move || {
+            node.clone().apply_pending_policies(router.clone())
+        });
+    }
+
+    /// Returns the domains of the groups that this node leads.
+    async fn led_domains(&self, failures: &mut GroupFailures) -> Vec<(GroupId, Domain)> {
+        let mut domains = Vec::new();
+        for group in self.led_groups() {
+            let listed = self.store.local_domains(group).await;
+            let listed =
+                listed.map(|listed| domains.extend(listed.into_iter().map(|domain| (group, domain))));
+            failures.note(group, listed);
         }
-        loop {
-            let mut wasted = Duration::ZERO;
-            for group in self.store.replication().groups() {
-                if !self.store.replication().leads(group) {
-                    continue;
-                }
-                for domain in self.store.local_domains(group).await.unwrap_or_default() {
-                    let began = tokio::time::Instant::now();
-                    if let Err(error) = self.complete_lists_of(router, &domain).await {
-                        wasted += began.elapsed();
-                        tracing::warn!(domain = %domain.name, %error, "failed to list a domain's accounts in order; will retry");
-                    }
-                }
-            }
-            // Scans that keep failing take at most a tenth of the time.
-            tokio::time::sleep(MISSING_LISTS_PAUSE.max(wasted * 9)).await;
-        }
+        domains
     }
 
     async fn complete_lists_of(&self, router: &AccountRouter, domain: &Domain) -> Result<(), StoreError> {
@@ -198,25 +206,49 @@ impl Node {
         Ok(())
     }
 
-    /// Completes the changes of policy that were interrupted. Never returns.
-    pub(crate) async fn apply_pending_policies(&self, router: &AccountRouter) {
-        loop {
-            tokio::time::sleep(PENDING_POLICY_PAUSE).await;
-            let groups = self.store.replication().groups().into_iter();
-            for group in groups
-                .filter(|group| self.store.replication().leads(*group))
-                .collect::<Vec<_>>()
-            {
-                for domain in self.store.local_domains(group).await.unwrap_or_default() {
-                    if let Err(error) = router
-                        .apply_domain_policy(&domain)
-                        .try_for_each(|_| future::ok(()))
-                        .await
-                    {
-                        tracing::warn!(group = group.0, %error, "failed to apply the policy of a domain to its accounts; will retry");
-                    }
-                }
+    /// Completes the changes of policy that were interrupted.
+    async fn apply_pending_policies(self, router: AccountRouter) -> Round {
+        let mut failures = GroupFailures::default();
+        for (group, domain) in self.led_domains(&mut failures).await {
+            let applied = router
+                .apply_domain_policy(&domain)
+                .try_for_each(|_| future::ok(()));
+            if let Err(error) = applied.await {
+                failures.add(group, format_args!("{}: {error}", domain.name));
             }
         }
+        failures.into_round(PENDING_POLICY_PAUSE)
+    }
+}
+
+/// Scans the domains that lack their lists of accounts, without waiting for the daily scan: after an upgrade, or when one has grown large.
+struct MissingLists {
+    node: Node,
+    router: AccountRouter,
+    not_before: Instant,
+}
+
+#[async_trait]
+impl Job for MissingLists {
+    async fn round(&mut self) -> Round {
+        let node = &self.node;
+        if node.store.feature_level() < FeatureLevel::CONSOLE || !node.has_domain_index() {
+            return Ok(FEATURE_LEVEL_PAUSE);
+        }
+        sleep_until(self.not_before).await;
+        let mut failures = GroupFailures::default();
+        let mut wasted = Duration::ZERO;
+        for (group, domain) in node.led_domains(&mut failures).await {
+            let began = Instant::now();
+            if node.store.replication().leads(group)
+                && let Err(error) = node.complete_lists_of(&self.router, &domain).await
+            {
+                wasted += began.elapsed();
+                failures.add(group, format_args!("{}: {error}", domain.name));
+            }
+        }
+        // Scans that keep failing take at most a tenth of the time.
+        self.not_before = Instant::now() + wasted * 9;
+        failures.into_round(MISSING_LISTS_PAUSE)
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use account_store::{MailEvent, UndeleteOptions};
 use consensus::CallCost;
+use jobs::{RoundError, Runner, Schedule};
 use mailstore::command::{AccountCommand, Command, Expire, MessageCommand, Subject};
 use mailstore::limits::EXPIRED_MESSAGES_MAX;
 use mailstore::mailbox::SpecialUse;
@@ -15,8 +16,8 @@ use mailstore::time::Timestamp;
 use mailstore::undelete::UndeleteCommand;
 use mailstore::{AccountId, GroupId, Reply, StoreError};
 use mailstore_engine::read;
+use replicas::{GroupFailures, is_not_here};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -25,6 +26,9 @@ use crate::node::Node;
 pub(crate) const FIRST_SCAN_DELAY: Duration = Duration::from_secs(15 * 60);
 /// Interval between the starts of two scans.
 const SCAN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// A retry scans all accounts again.
+const SCHEDULE: Schedule = Schedule::new("expiry", Duration::from_mins(10), Duration::from_hours(4))
+    .starting_after(FIRST_SCAN_DELAY);
 /// Number of accounts scanned between pauses.
 pub(crate) const PAGE_ACCOUNTS: usize = 256;
 /// Pause between pages. A million accounts take a few minutes.
@@ -57,29 +61,36 @@ struct ExpiryTotals {
     expired: u64,
     /// Bytes of deleted messages that are still recoverable.
     deleted_bytes: u64,
+    failures: GroupFailures,
 }
 
 impl Node {
-    /// Scans the accounts once a day until the token is cancelled.
-    pub(crate) async fn expire_daily(&self, stop: &CancellationToken) {
-        let mut due = tokio::time::interval_at(Instant::now() + FIRST_SCAN_DELAY, SCAN_INTERVAL);
-        due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-        while stop.run_until_cancelled(due.tick()).await.is_some() {
-            // An interrupted scan is made up for after the next start.
-            stop.run_until_cancelled(self.expire_messages()).await;
-        }
+    /// Starts the daily scan. One that is interrupted is made up for after the next start.
+    pub(crate) fn spawn_expiry(&self, runner: &mut Runner) {
+        let node = self.clone();
+        runner.spawn(SCHEDULE, move || {
+            let node = node.clone();
+            async move {
+                let began = Instant::now();
+                node.expire_messages().await?;
+                Ok(SCAN_INTERVAL.saturating_sub(began.elapsed()))
+            }
+        });
     }
 
     /// Expunges expired messages from Trash and Junk and purges expired deleted mail, in all accounts that this node
     /// leads. Returns the number of messages expunged from Trash and Junk.
-    pub async fn expire_messages(&self) -> u64 {
+    ///
+    /// # Errors
+    /// The first failure. It keeps no other account from being scanned.
+    pub async fn expire_messages(&self) -> Result<u64, RoundError> {
         // Below this level some node could not decode the commands.
         if self.store.feature_level() < FeatureLevel::SCRIPTS {
-            return 0;
+            return Ok(0);
         }
         // The abandoned history may have taken a message out of Trash.
         if self.backups.is_catching_up() {
-            return 0;
+            return Ok(0);
         }
         let cutoffs = self
             .options
@@ -87,36 +98,40 @@ impl Node {
             .cutoffs(self.store.environment().expiry_now());
         let mut totals = ExpiryTotals::default();
         for group in self.store.replication().groups() {
-            self.expire_group(group, &cutoffs, &mut totals).await;
+            let listed = self.expire_group(group, &cutoffs, &mut totals).await;
+            totals.failures.note(group, listed);
         }
         let messages = totals.expired;
         if messages > 0 {
             tracing::info!(messages, "auto-expunged messages from Trash and Junk");
         }
         self.counters.record_deleted_bytes(totals.deleted_bytes);
-        messages
+        totals.failures.into_result().map(|()| messages)
     }
 
+    /// Fails only if the group's accounts cannot be listed.
     async fn expire_group(
         &self,
         group: GroupId,
         cutoffs: &[(SpecialUse, Timestamp)],
         totals: &mut ExpiryTotals,
-    ) {
+    ) -> Result<(), StoreError> {
         let mut after = None;
         while self.store.replication().leads(group) {
             let accounts = self
                 .store
                 .replication()
                 .accounts(group, after, PAGE_ACCOUNTS)
-                .await;
-            let accounts = accounts.unwrap_or_else(|error| {
-                tracing::warn!(group = group.0, %error, "failed to list accounts; skipping auto-expunge for this group");
-                Vec::new()
-            });
+                .await?;
             for account in &accounts {
-                if let Err(error) = self.expire_account(group, *account, cutoffs, totals).await {
-                    tracing::debug!(%account, %error, "auto-expunge failed; skipping this account");
+                match self.expire_account(group, *account, cutoffs, totals).await {
+                    Ok(()) => {}
+                    Err(error) if is_not_here(&error) || matches!(error, StoreError::NotLeader { .. }) => {
+                        tracing::debug!(%account, %error, "auto-expunge skips an account");
+                    }
+                    Err(error) => totals
+                        .failures
+                        .add(group, format_args!("account {account}: {error}")),
                 }
             }
             if accounts.len() < PAGE_ACCOUNTS {
@@ -125,6 +140,7 @@ impl Node {
             after = accounts.last().copied();
             tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
     }
 
     async fn expire_account(

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use account_store::tables;
 use accounts::AccountRouter;
+use async_trait::async_trait;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::ports::TenantAdministration;
@@ -20,6 +22,40 @@ use crate::node::Node;
 const CHECK_PAUSE: Duration = Duration::from_mins(1);
 /// The pause before a group with findings is read again, in checks.
 const RESCAN_CHECKS: u64 = 5;
+const SCHEDULE: Schedule =
+    Schedule::new("domain_leftovers", CHECK_PAUSE, CHECK_PAUSE).starting_after(CHECK_PAUSE);
+
+struct LeftoverCheck {
+    node: Node,
+    router: AccountRouter,
+    findings: BTreeMap<GroupId, BTreeSet<DomainName>>,
+    checks: u64,
+}
+
+#[async_trait]
+impl Job for LeftoverCheck {
+    async fn round(&mut self) -> Round {
+        let node = &self.node;
+        let is_rescan = self.checks.is_multiple_of(RESCAN_CHECKS);
+        self.checks += 1;
+        self.findings.retain(|group, names| {
+            node.store.replication().leads(*group) && (names.is_empty() || !is_rescan)
+        });
+        if node.has_domain_index() {
+            node.find_leftovers(&self.router, &mut self.findings).await?;
+        }
+        Ok(CHECK_PAUSE)
+    }
+
+    /// The aliases are linked as soon as the upgrade is finalized.
+    async fn woken(&mut self) {
+        if self.node.store.feature_level() >= FeatureLevel::IDENTITIES {
+            return std::future::pending().await;
+        }
+        self.node.until_identities().await;
+        self.findings.clear();
+    }
+}
 
 impl Node {
     /// Returns the domains that do not exist, but that a token or an account of the groups led here names.
@@ -56,31 +92,15 @@ impl Node {
         Ok(named)
     }
 
-    /// Keeps [`Node::leftover_domains`] current. Never returns.
-    pub(crate) async fn report_leftovers(&self, router: &AccountRouter) {
-        let mut findings = BTreeMap::new();
-        for check in 0_u64.. {
-            // The aliases are linked as soon as the upgrade is finalized.
-            let is_upgraded = self.store.feature_level() >= FeatureLevel::IDENTITIES;
-            let upgrade = async {
-                match is_upgraded {
-                    true => std::future::pending().await,
-                    false => self.until_identities().await,
-                }
-            };
-            if tokio::time::timeout(CHECK_PAUSE, upgrade).await.is_ok() {
-                findings.clear();
-            }
-            let is_rescan = check % RESCAN_CHECKS == 0;
-            findings.retain(|group, names: &mut BTreeSet<_>| {
-                self.store.replication().leads(*group) && (names.is_empty() || !is_rescan)
-            });
-            if self.has_domain_index()
-                && let Err(error) = self.find_leftovers(router, &mut findings).await
-            {
-                tracing::debug!(%error, "failed to check for leftovers of removed domains; will retry");
-            }
-        }
+    /// Starts the job that keeps [`Node::leftover_domains`] current.
+    pub(crate) fn spawn_leftover_check(&self, runner: &mut Runner, router: &AccountRouter) {
+        let job = LeftoverCheck {
+            node: self.clone(),
+            router: router.clone(),
+            findings: BTreeMap::new(),
+            checks: 0,
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     /// Records the aliases from before feature level 12 whose domain does not exist, so that its first customer cannot inherit them.

@@ -67,3 +67,10 @@ pub use options::{NodeOptions, QuotaOptions};
 pub use salvage::{QueuedMessage, StoredMailbox};
 pub use steady_clock::{SteadyClock, UnprovenTime};
 pub use sweep::ContentReport;
+
+/// For the tests in `tests/node/internals`. With tests of its own, this crate would be compiled twice.
+#[doc(hidden)]
+pub mod internals {
+    pub use crate::mail::ranges::{CHUNK_BYTES, LocatedRange, PORTION_BYTES, Part, Portions};
+    pub use crate::steady_clock::PROBATION_TIME;
+}

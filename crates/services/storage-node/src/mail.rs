@@ -1,7 +1,7 @@
 //! The `Mail` port: access to an account's mail for its owner and for users with rights to it.
 
 mod messages;
-mod ranges;
+pub(crate) mod ranges;
 mod small_read;
 mod urlauth;
 

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use account_store::SessionShare;
 use accounts::AccountRouter;
+use async_trait::async_trait;
 use backup_service::BackupService;
 use futures::TryStreamExt;
 use futures::future::OptionFuture;
+use jobs::{Job, JobHealth, Round, Runner, Schedule};
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::offload::PackCommand;
@@ -16,8 +18,7 @@ use mailstore::rights::SharingNotice;
 use mailstore::transfer::{TransferCommand, TransferNumber};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
-use offload::Offloader;
-use replicas::BackgroundJob;
+use replicas::{BackgroundJob, GroupFailures};
 use tokio_util::sync::CancellationToken;
 use topology::OffloadPhase;
 
@@ -32,6 +33,9 @@ const ACCOUNT_SCAN_DELAY: Duration = Duration::from_secs(5 * 60);
 const ACCOUNT_SCAN_PAUSE: Duration = Duration::from_secs(3600);
 /// The time in which every group is scanned once.
 const ACCOUNT_SCAN_PERIOD: Duration = Duration::from_secs(24 * 3600);
+/// A retry waits as long as any run, so that a change which is still in progress is not taken for an interrupted one.
+const ACCOUNT_SCAN: Schedule =
+    Schedule::new("account_scan", ACCOUNT_SCAN_PAUSE, ACCOUNT_SCAN_PAUSE).starting_after(ACCOUNT_SCAN_DELAY);
 
 impl Node {
     /// Renews the token of every session in a share.
@@ -74,6 +78,19 @@ impl Node {
             }
         }
         Ok(purged)
+    }
+
+    /// Scans one group, if this node leads it. A failed part does not hold up the others.
+    async fn scan_accounts(
+        &self,
+        router: &AccountRouter,
+        unsettled: &mut UnsettledAddresses,
+        group: GroupId,
+    ) -> Result<(), StoreError> {
+        let found = self.note_unsettled(router, unsettled, group).await;
+        let purged = self.purge_due_accounts(router, &[group]).await;
+        let indexed = self.reconcile_domains(router, &[group]).await;
+        found.and(purged).and(indexed).map(drop)
     }
 
     /// Releases the addresses, revokes rights in other accounts, then deletes the data. While the data exists, the next
@@ -151,33 +168,36 @@ impl Node {
     pub async fn maintain(self, router: AccountRouter, stop: CancellationToken) {
         let _router_guard = self.store.install_router(router.clone());
         let (delivery, due) = (&self.delivery, &self.queues_due);
-        let backups = BackupService::new(&self, router.clone());
-        // Content reconciliation and purging can be slow, and must not delay token renewal.
+        let mut runner = self.runner();
+        runner.spawn(ACCOUNT_SCAN, AccountScan::new(&self, &router));
+        self.spawn_sweep(&mut runner);
+        self.spawn_expiry(&mut runner);
+        self.spawn_redating(&mut runner);
+        self.spawn_domain_jobs(&mut runner, &router);
+        self.spawn_leftover_check(&mut runner, &router);
+        let find_targets = self.spawn_target_check(&mut runner, &router);
+        self.search.spawn_jobs(&mut runner, &router);
+        BackupService::new(&self, router.clone()).spawn_catch_up(&mut runner);
+        if let Some(offloader) = &self.offloader {
+            offloader.spawn_jobs(&mut runner);
+        }
+        // The others wait for events instead of a period.
         tokio::join!(
+            runner.run(stop.clone()),
             self.authenticator.maintain_sessions(&stop),
             stop.run_until_cancelled(self.authenticator.watch_masters(&router)),
-            stop.run_until_cancelled(Box::pin(self.scan_accounts_in_turns(&router))),
-            stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
-            stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),
-            stop.run_until_cancelled(Box::pin(self.complete_lists(&router))),
-            stop.run_until_cancelled(Box::pin(self.report_leftovers(&router))),
-            stop.run_until_cancelled(Box::pin(self.bind_targets(&router))),
-            stop.run_until_cancelled(Box::pin(OptionFuture::from(
-                self.offloader().map(Offloader::maintain)
-            ))),
+            stop.run_until_cancelled(find_targets),
+            stop.run_until_cancelled(OptionFuture::from(
+                self.offloader().map(|_| Box::pin(self.store.read_ahead()))
+            )),
             stop.run_until_cancelled(Box::pin(self.examine_losses())),
             self.backups.run(&stop),
-            stop.run_until_cancelled(backups.keep_catching_up()),
             self.report_unfinished_restores(&stop),
-            Box::pin(self.expire_daily(&stop)),
-            Box::pin(stop.run_until_cancelled(self.keep_dates_right())),
             stop.run_until_cancelled(delivery.inbound.run()),
             delivery.quota_warner.run(&stop),
             delivery.script_failures.run(&stop),
             delivery.spam_training.run(&stop),
             self.search.index_queued_messages(&stop),
-            self.search.complete_indexes(&router, &stop),
-            self.search.reclaim_index_space(&stop),
             self.follow_leadership(&stop),
             delivery.transfers.run(due, &router, &stop),
             delivery.imapsieve.run(due, &router, &stop),
@@ -186,28 +206,85 @@ impl Node {
         );
     }
 
-    /// Never returns. An interrupted run is repeated after the next start.
-    async fn scan_accounts_in_turns(&self, router: &AccountRouter) {
-        tokio::time::sleep(ACCOUNT_SCAN_DELAY).await;
-        let job = BackgroundJob::AccountScan;
-        let mut schedule = GroupSchedule::load(&self.store, job, ACCOUNT_SCAN_PERIOD).await;
-        let (mut unsettled, mut failed) = (UnsettledAddresses::default(), Vec::new());
-        loop {
-            let due: Vec<_> = std::iter::from_fn(|| schedule.take_due()).collect();
-            let groups = [&failed[..], &due].concat();
-            let settled = self.settle_addresses(router, &mut unsettled, &groups).await;
-            let purged = self.purge_due_accounts(router, &groups).await;
-            let indexed = self.reconcile_domains(router, &groups).await;
-            if !due.is_empty() {
-                schedule.save().await;
-            }
-            failed.clear();
-            if let Err(error) = settled.and(purged).and(indexed) {
-                tracing::warn!(%error, "failed to scan for removed accounts and interrupted changes; will retry");
-                // Only once, so that a lasting failure does not make every run read every group.
-                failed = due;
-            }
-            tokio::time::sleep(ACCOUNT_SCAN_PAUSE).await;
+    /// Returns the outcomes of the node's periodic jobs.
+    #[must_use]
+    pub fn jobs(&self) -> &JobHealth {
+        self.store.replication().jobs()
+    }
+
+    pub(crate) fn runner(&self) -> Runner {
+        Runner::new(self.jobs())
+    }
+
+    /// Returns the groups that this node leads now.
+    pub(crate) fn led_groups(&self) -> Vec<GroupId> {
+        let mut groups = self.store.replication().groups();
+        groups.retain(|group| self.store.replication().leads(*group));
+        groups
+    }
+}
+
+/// Scans the groups in turns. An interrupted run is repeated after the next start.
+struct AccountScan {
+    node: Node,
+    router: AccountRouter,
+    /// Loaded by the first run.
+    turns: Option<GroupSchedule>,
+    unsettled: UnsettledAddresses,
+    /// The groups whose last scan has failed, in the order of their retries.
+    failed: Vec<GroupId>,
+}
+
+impl AccountScan {
+    fn new(node: &Node, router: &AccountRouter) -> Self {
+        Self {
+            node: node.clone(),
+            router: router.clone(),
+            turns: None,
+            unsettled: UnsettledAddresses::default(),
+            failed: Vec::new(),
         }
+    }
+}
+
+#[async_trait]
+impl Job for AccountScan {
+    async fn round(&mut self) -> Round {
+        let node = &self.node;
+        let router = &self.router;
+        let turns = match &mut self.turns {
+            Some(turns) => turns,
+            none => none.insert(
+                GroupSchedule::load(&node.store, BackgroundJob::AccountScan, ACCOUNT_SCAN_PERIOD).await,
+            ),
+        };
+        // Without groups, this only reconciles what earlier runs have found.
+        node.settle_addresses(router, &mut self.unsettled, &[]).await?;
+        let due: Vec<_> = std::iter::from_fn(|| turns.take_due()).collect();
+        let has_due = !due.is_empty();
+        let mut failures = GroupFailures::default();
+        let mut retries = std::mem::take(&mut self.failed);
+        retries.retain(|group| !due.contains(group));
+        let (mut retries, mut failed) = (retries.into_iter(), Vec::new());
+        // The retries end at the first failure, so that a lasting one does not make every run read every group.
+        for group in retries.by_ref() {
+            if let Err(error) = node.scan_accounts(router, &mut self.unsettled, group).await {
+                failures.add(group, error);
+                failed.push(group);
+                break;
+            }
+        }
+        for group in due {
+            if let Err(error) = node.scan_accounts(router, &mut self.unsettled, group).await {
+                tracing::warn!(group = group.0, %error, "failed to scan for removed accounts and interrupted changes; will retry");
+                failures.add(group, error);
+                failed.push(group);
+            }
+        }
+        self.failed = retries.chain(failed).collect();
+        if has_due {
+            turns.save().await;
+        }
+        failures.into_round(ACCOUNT_SCAN_PAUSE)
     }
 }

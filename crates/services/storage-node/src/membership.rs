@@ -42,6 +42,9 @@ impl Membership {
     /// If the topology rejects this node, which must then not continue with its data.
     pub async fn run(&self, stop: CancellationToken) -> Result<(), StartError> {
         self.node.backups.connect(&self.access);
+        let mut runner = self.node.runner();
+        self.spawn_reconciliation(&mut runner);
+        self.node.backups.spawn_comparison(&mut runner, &self.replicas);
         let work = async {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
@@ -50,8 +53,7 @@ impl Membership {
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
                 () = self.index_domains() => Ok(()),
-                () = self.reconcile_takeovers() => Ok(()),
-                () = self.node.backups.keep_state(&self.replicas) => Ok(()),
+                () = runner.run(stop.clone()) => Ok(()),
                 refused = self.announce() => refused,
             }
         };

@@ -1,10 +1,12 @@
 //! Brings the groups in step after a takeover: restores the lost ones, and then the records that lead to each account.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
+use jobs::{Round, RoundError, Runner, Schedule};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command as Change, Subject};
 use mailstore::domain::DomainName;
@@ -12,8 +14,9 @@ use mailstore::numbering::NumberingCommand;
 use mailstore::ports::NodeAdmin;
 use mailstore::{AccountId, GroupId, NodeId, StoreError};
 use mailstore_engine::read;
+use replicas::GroupFailures;
 use replicas::Replication;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use topology::{Command, Duplicate, FeatureLevel, NodeState, ReconciliationStep, Topology};
 
 use crate::membership::Membership;
@@ -27,66 +30,65 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(10);
 const DUPLICATES_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of accounts that are checked concurrently.
 const CONCURRENT_ACCOUNTS: usize = 32;
+const RESTORES: Schedule = Schedule::new("takeover_restores", RESTORE_RETRY_DELAY, RESTORE_RETRY_DELAY);
+const CHECKS: Schedule = Schedule::new("takeover_checks", POLL_INTERVAL, POLL_INTERVAL);
+const DUPLICATES: Schedule = Schedule::new("takeover_duplicates", DUPLICATES_INTERVAL, DUPLICATES_INTERVAL);
 
 impl Membership {
-    /// Does this node's share of each reconciliation. Never returns.
-    pub(crate) async fn reconcile_takeovers(&self) {
-        // A long restore must not delay the checks, without which unknown addresses are deferred.
-        let restores = async {
-            while let Some(topology) = self.unreconciled().await {
-                let here = topology.sites.reconciliation.lost.iter().copied();
-                let here = here.filter(|group| self.replicas.placement().replica_here(*group).is_some());
-                join_all(here.map(|group| self.restore_group(group, &topology))).await;
-            }
-        };
-        let checks = async {
-            while let Some(topology) = self.unreconciled().await {
-                let led = topology.sites.reconciliation.unchecked.iter().copied();
-                for group in Vec::from_iter(led.filter(|group| self.replicas.leads(*group))) {
-                    if let Err(error) = self.check_group(group, &topology).await {
-                        tracing::info!(group = group.0, %error, "failed to check the addresses after the takeover; will retry");
-                    }
+    /// Starts this node's share of each reconciliation. A long restore does not delay the checks, without which unknown addresses are
+    /// deferred.
+    pub(crate) fn spawn_reconciliation(&self, runner: &mut Runner) {
+        let this = Arc::new(self.clone());
+        let restoring = Arc::clone(&this);
+        runner.spawn(RESTORES, move || Arc::clone(&restoring).restore_lost_groups());
+        let checking = Arc::clone(&this);
+        runner.spawn(CHECKS, move || Arc::clone(&checking).check_led_groups());
+        runner.spawn(DUPLICATES, move || Arc::clone(&this).follow_duplicates());
+    }
+
+    async fn restore_lost_groups(self: Arc<Self>) -> Round {
+        let mut failures = GroupFailures::default();
+        if let Some(topology) = self.unreconciled() {
+            let mut here = Vec::from_iter(topology.sites.reconciliation.lost.iter().copied());
+            here.retain(|group| self.replicas.placement().replica_here(*group).is_some());
+            let restores = Vec::from_iter(here.iter().map(|group| self.restore_group(*group, &topology)));
+            for (group, restored) in here.into_iter().zip(join_all(restores).await) {
+                if let Err(error) = restored {
+                    tracing::warn!(group = group.0, %error, "failed to restore a lost group from the backup; will retry");
+                    failures.add(group, error);
                 }
             }
-        };
-        tokio::join!(
-            Box::pin(restores),
-            Box::pin(checks),
-            Box::pin(self.follow_duplicates())
-        );
-        std::future::pending().await
+        }
+        failures.into_round(POLL_INTERVAL)
     }
 
-    async fn unreconciled(&self) -> Option<std::sync::Arc<Topology>> {
-        let mut known = self.replicas.topology_cache().follow();
-        let is_due = known.wait_for(|known| {
-            known
-                .as_ref()
-                .is_some_and(|known| !known.sites.reconciliation.is_done())
-        });
-        drop(is_due.await.ok()?);
-        sleep(POLL_INTERVAL).await;
-        self.replicas.topology_cache().get()
-    }
-
-    async fn restore_group(&self, group: GroupId, topology: &Topology) {
-        // `site finish` gives up whatever the backup lacks.
-        let may_be_empty = topology.sites.salvage_since.is_none() || topology.awaits_first_batch(group);
-        let restored = async {
-            let as_of = self
-                .node
-                .backups
-                .refill(&self.replicas, group, may_be_empty)
-                .await?;
-            self.record(group, ReconciliationStep::Restored(as_of)).await
-        };
-        match restored.await {
-            Ok(()) => tracing::warn!(group = group.0, "restored a lost group from the backup"),
-            Err(error) => {
-                tracing::warn!(group = group.0, %error, "failed to restore a lost group from the backup; will retry");
-                sleep(RESTORE_RETRY_DELAY).await;
+    async fn check_led_groups(self: Arc<Self>) -> Round {
+        let mut failures = GroupFailures::default();
+        if let Some(topology) = self.unreconciled() {
+            let led = topology.sites.reconciliation.unchecked.iter().copied();
+            for group in Vec::from_iter(led.filter(|group| self.replicas.leads(*group))) {
+                failures.note(group, self.check_group(group, &topology).await);
             }
         }
+        failures.into_round(POLL_INTERVAL)
+    }
+
+    fn unreconciled(&self) -> Option<Arc<Topology>> {
+        let known = self.replicas.topology_cache().get();
+        known.filter(|known| !known.sites.reconciliation.is_done())
+    }
+
+    async fn restore_group(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
+        // `site finish` gives up whatever the backup lacks.
+        let may_be_empty = topology.sites.salvage_since.is_none() || topology.awaits_first_batch(group);
+        let as_of = self
+            .node
+            .backups
+            .refill(&self.replicas, group, may_be_empty)
+            .await?;
+        self.record(group, ReconciliationStep::Restored(as_of)).await?;
+        tracing::warn!(group = group.0, "restored a lost group from the backup");
+        Ok(())
     }
 
     async fn check_group(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
@@ -164,33 +166,29 @@ impl Membership {
         Ok(())
     }
 
-    /// Gives an account its address once the other holder has given it up, and forgets the conflicts that have ended. Never returns.
-    async fn follow_duplicates(&self) {
-        loop {
-            sleep(DUPLICATES_INTERVAL).await;
-            let Some(topology) = self
-                .replicas
-                .known_topology()
-                .filter(|_| self.replicas.leads_topology())
-            else {
-                continue;
+    /// Gives an account its address once the other holder has given it up, and forgets the conflicts that have ended.
+    async fn follow_duplicates(self: Arc<Self>) -> Round {
+        let known = self.replicas.known_topology();
+        let Some(topology) = known.filter(|_| self.replicas.leads_topology()) else {
+            return Ok(DUPLICATES_INTERVAL);
+        };
+        let left = &topology.sites.reconciliation;
+        let mut round = Ok(DUPLICATES_INTERVAL);
+        for &account in left.duplicates.keys() {
+            let checked = async {
+                let taken = self
+                    .node
+                    .store
+                    .router()?
+                    .restore_records_of(account, &left.lost)
+                    .await?;
+                self.record_duplicate(account, taken, &topology).await
             };
-            let left = &topology.sites.reconciliation;
-            for &account in left.duplicates.keys() {
-                let checked = async {
-                    let taken = self
-                        .node
-                        .store
-                        .router()?
-                        .restore_records_of(account, &left.lost)
-                        .await?;
-                    self.record_duplicate(account, taken, &topology).await
-                };
-                if let Err(error) = checked.await {
-                    tracing::debug!(%account, %error, "failed to check an address that two accounts have; will retry");
-                }
+            if let Err(error) = checked.await {
+                round = round.and(Err(RoundError::of(format_args!("account {account}"), error)));
             }
         }
+        round
     }
 
     async fn record_duplicate(

@@ -7,13 +7,16 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use consensus::CallCost;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::command::{Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 use mailstore::undelete::UndeleteCommand;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
+use replicas::GroupFailures;
 use tokio::time::{Instant, sleep};
 use topology::FeatureLevel;
 
@@ -23,36 +26,48 @@ use crate::node::Node;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause after a failed scan. It is well within the hour in which nothing expires.
 const RETRY_DELAY: Duration = Duration::from_mins(1);
+const SCHEDULE: Schedule =
+    Schedule::new("date_check", RETRY_DELAY, RETRY_DELAY).starting_after(POLL_INTERVAL);
 
-impl Node {
-    /// Never returns; cancel-safe.
-    pub(crate) async fn keep_dates_right(&self) {
-        let started = Instant::now();
-        let mut scanned = BTreeMap::new();
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let step = self.store.environment().clock_step();
-            if self.store.feature_level() < FeatureLevel::REMEDIES
-                || (step.is_none() && started.elapsed() < FIRST_SCAN_DELAY)
-            {
-                continue;
-            }
-            let mut has_failed = false;
-            for group in self.store.replication().groups() {
-                if self.store.replication().leads(group) && scanned.get(&group) != Some(&step) {
-                    match self.redate_group(group).await {
-                        Ok(()) => drop(scanned.insert(group, step)),
-                        Err(error) => {
-                            has_failed = true;
-                            tracing::info!(group = group.0, %error, "failed to check a group for dates from a wrong clock; will retry");
-                        }
-                    }
+struct Redating {
+    node: Node,
+    started: Instant,
+    /// The step of the clock after which each group was last scanned.
+    scanned: BTreeMap<GroupId, Option<ClockStep>>,
+}
+
+#[async_trait]
+impl Job for Redating {
+    async fn round(&mut self) -> Round {
+        let store = &self.node.store;
+        let step = store.environment().clock_step();
+        if store.feature_level() < FeatureLevel::REMEDIES
+            || (step.is_none() && self.started.elapsed() < FIRST_SCAN_DELAY)
+        {
+            return Ok(POLL_INTERVAL);
+        }
+        let mut failures = GroupFailures::default();
+        for group in store.replication().groups() {
+            if store.replication().leads(group) && self.scanned.get(&group) != Some(&step) {
+                let redated = self.node.redate_group(group).await;
+                if redated.is_ok() {
+                    self.scanned.insert(group, step);
                 }
-            }
-            if has_failed {
-                sleep(RETRY_DELAY).await;
+                failures.note(group, redated);
             }
         }
+        failures.into_round(POLL_INTERVAL)
+    }
+}
+
+impl Node {
+    pub(crate) fn spawn_redating(&self, runner: &mut Runner) {
+        let job = Redating {
+            node: self.clone(),
+            started: Instant::now(),
+            scanned: BTreeMap::new(),
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     /// Returns the dates that are known to be wrong, and their replacement.

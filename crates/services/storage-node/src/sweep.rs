@@ -3,21 +3,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::{BlobId, GroupId, StoreError};
-use replicas::BackgroundJob;
+use replicas::{BackgroundJob, GroupFailures};
 use tokio::time::Instant;
 
 use crate::group_schedule::GroupSchedule;
 use crate::node::Node;
 
-/// Delay from startup to the first sweep, interval between checks of what is due, and pause after a failure.
+/// Delay from startup to the first sweep, and interval between checks of what is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Bounds of the time in which every group is swept once. Between them it is the grace period, so that a short one
 /// frees space soon. The lower bound also applies while the disk is short of space.
 const PERIOD_MIN: Duration = Duration::from_secs(3600);
 const PERIOD_MAX: Duration = Duration::from_secs(24 * 3600);
-/// Attempts at a group in one turn.
-const ATTEMPTS_MAX: usize = 5;
+/// After a longer pause, the other groups could not make up for their turns.
+const SCHEDULE: Schedule = Schedule::new("sweep", POLL_INTERVAL, Duration::from_mins(5));
 /// The blob ids that a sweep holds at once even with the smallest memory budget. They take 16 MB.
 const RANGE_BLOBS_MIN: usize = 500_000;
 
@@ -55,45 +57,65 @@ impl ContentReport {
     }
 }
 
-impl Node {
-    /// Sweeps each group in its turn, and all at once while the disk is short of space. Never returns; an interrupted
-    /// turn is repeated after the next start.
-    pub(crate) async fn sweep_in_turns(&self) {
-        let mut slot_counts = BTreeMap::new();
-        self.sweep_departures(&mut slot_counts).await;
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let period = sweep_period(self.options.blob_grace);
-        let mut schedule = GroupSchedule::load(&self.store, BackgroundJob::Sweep, period).await;
-        let is_due = |last: Option<Instant>| last.is_none_or(|last| last.elapsed() >= PERIOD_MIN);
-        let (mut departed_removed, mut all_swept) = (None, None);
-        loop {
-            if is_due(departed_removed) {
-                self.remove_departed_groups().await;
-                departed_removed = Some(Instant::now());
-            }
-            if is_due(all_swept) && !self.store.content_store().usage().has_room() {
-                tracing::info!("the disk is short of space; sweeping all groups");
-                self.reconcile_content().await;
-                all_swept = Some(Instant::now());
-            }
-            self.sweep_departures(&mut slot_counts).await;
-            while let Some(group) = schedule.take_due() {
-                self.sweep_with_retries(group).await;
-                schedule.save().await;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
+/// Sweeps each group in its turn, and all at once while the disk is short of space. An interrupted turn is repeated after the next start.
+struct Sweeper {
+    node: Node,
+    /// Loaded by the first round.
+    turns: Option<GroupSchedule>,
+    /// The number of each group's slots when that was last compared.
+    slot_counts: BTreeMap<GroupId, usize>,
+    /// The groups whose sweep has failed or waits for their replica, and the blob after which it continues.
+    unfinished: BTreeMap<GroupId, Option<BlobId>>,
+    departed_removed: Option<Instant>,
+    all_swept: Option<Instant>,
+}
 
-    /// Frees the space of the replicas and slots that have left since `slot_counts` was last updated here.
-    async fn sweep_departures(&self, slot_counts: &mut BTreeMap<GroupId, usize>) {
-        let Some(topology) = self.store.replication().known_topology() else {
+#[async_trait]
+impl Job for Sweeper {
+    async fn round(&mut self) -> Round {
+        let node = self.node.clone();
+        let mut failures = GroupFailures::default();
+        if self.turns.is_none() {
+            // The first round only notes the slots, whose departure the later ones detect.
+            self.sweep_departures(&mut failures).await;
+            let period = sweep_period(node.options.blob_grace);
+            self.turns = Some(GroupSchedule::load(&node.store, BackgroundJob::Sweep, period).await);
+            return failures.into_round(POLL_INTERVAL);
+        }
+        let is_due = |last: Option<Instant>| last.is_none_or(|last| last.elapsed() >= PERIOD_MIN);
+        if is_due(self.departed_removed) {
+            node.remove_departed_groups().await;
+            self.departed_removed = Some(Instant::now());
+        }
+        if is_due(self.all_swept) && !node.store.content_store().usage().has_room() {
+            tracing::info!("the disk is short of space; sweeping all groups");
+            node.reconcile_content().await;
+            self.all_swept = Some(Instant::now());
+        }
+        for (group, after) in std::mem::take(&mut self.unfinished) {
+            self.sweep(group, after, &mut failures).await;
+        }
+        self.sweep_departures(&mut failures).await;
+        while let Some(group) = self.turns.as_mut().and_then(GroupSchedule::take_due) {
+            self.sweep(group, None, &mut failures).await;
+            if let Some(turns) = &self.turns {
+                turns.save().await;
+            }
+        }
+        failures.into_round(POLL_INTERVAL)
+    }
+}
+
+impl Sweeper {
+    /// Frees the space of the replicas and slots that have left since the last round.
+    async fn sweep_departures(&mut self, failures: &mut GroupFailures) {
+        let Some(topology) = self.node.store.replication().known_topology() else {
             return;
         };
-        let groups = self.store.replication().groups();
-        if slot_counts.keys().any(|group| !groups.contains(group)) {
-            slot_counts.retain(|group, _| groups.contains(group));
-            self.remove_departed_groups().await;
+        let groups = self.node.store.replication().groups();
+        if self.slot_counts.keys().any(|group| !groups.contains(group)) {
+            self.slot_counts.retain(|group, _| groups.contains(group));
+            self.node.remove_departed_groups().await;
         }
         let current = topology.slots.counts();
         // A source keeps its rows until the move is closed.
@@ -102,11 +124,39 @@ impl Node {
             .filter(|group| !topology.is_moving_slots(*group))
         {
             let count = current.get(&group).copied().unwrap_or(0);
-            if slot_counts.insert(group, count) > Some(count) {
+            if self.slot_counts.insert(group, count) > Some(count) {
                 tracing::info!(group = group.0, "slots have left a group; sweeping it");
-                self.sweep_with_retries(group).await;
+                self.sweep(group, None, failures).await;
             }
         }
+    }
+
+    /// Sweeps a group's blobs after `after`. The next round continues where that fails.
+    async fn sweep(&mut self, group: GroupId, mut after: Option<BlobId>, failures: &mut GroupFailures) {
+        tracing::debug!(group = group.0, "sweeping a group");
+        let mut report = ContentReport::default();
+        let swept = self.node.sweep_group(group, &mut after, &mut report).await;
+        report.log();
+        if swept.is_err() && self.node.store.replication().groups().contains(&group) {
+            self.unfinished.insert(group, after);
+        } else {
+            self.unfinished.remove(&group);
+        }
+        failures.note(group, swept);
+    }
+}
+
+impl Node {
+    pub(crate) fn spawn_sweep(&self, runner: &mut Runner) {
+        let job = Sweeper {
+            node: self.clone(),
+            turns: None,
+            slot_counts: BTreeMap::new(),
+            unfinished: BTreeMap::new(),
+            departed_removed: None,
+            all_swept: None,
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     /// Removes content that has been unreferenced for the grace period or whose group has left the node, and fetches
@@ -130,25 +180,6 @@ impl Node {
         self.search
             .retain_indexes(&self.store.replication().groups())
             .await;
-    }
-
-    async fn sweep_with_retries(&self, group: GroupId) {
-        tracing::debug!(group = group.0, "sweeping a group");
-        let (mut after, mut report) = (None, ContentReport::default());
-        for attempt in 1..=ATTEMPTS_MAX {
-            match self.sweep_group(group, &mut after, &mut report).await {
-                Ok(()) => break,
-                Err(error) if attempt == ATTEMPTS_MAX => tracing::warn!(
-                    group = group.0, %error,
-                    "failed to sweep a group; its unreferenced content stays until its next turn"
-                ),
-                Err(error) => {
-                    tracing::debug!(group = group.0, %error, "failed to sweep a group; will retry");
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-            }
-        }
-        report.log();
     }
 
     /// Sweeps the blobs after `after`, which advances with each range that is complete.

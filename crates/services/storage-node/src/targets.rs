@@ -9,16 +9,19 @@ use std::time::Duration;
 
 use account_store::tables;
 use accounts::AccountRouter;
+use async_trait::async_trait;
 use delivery::{AccountQueue, find_queues};
+use futures::future::BoxFuture;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
 use mailstore::border::AccountMarks;
 use mailstore::command::Subject;
 use mailstore::target::{Binding, BoundTargets};
 use mailstore_engine::read;
-use replicas::{AccountPredicate, is_not_here};
+use replicas::{AccountPredicate, GroupFailures, is_not_here};
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -31,6 +34,53 @@ const LEVEL_PAUSE: Duration = Duration::from_secs(1);
 const BATCH_MAX: usize = 1_024;
 /// Number of targets that the report names.
 const NAMED_MAX: usize = 21;
+/// Each round contains its pause.
+const SCHEDULE: Schedule = Schedule::new("forward_targets", Duration::ZERO, Duration::ZERO);
+
+struct TargetCheck {
+    node: Node,
+    router: AccountRouter,
+    found: mpsc::Receiver<AccountQueue>,
+    unsettled: BTreeSet<AccountQueue>,
+}
+
+#[async_trait]
+impl Job for TargetCheck {
+    /// Checks new accounts as they are found, and after the pause all that are not settled.
+    async fn round(&mut self) -> Round {
+        let due = Instant::now() + CHECK_PAUSE;
+        let mut batch = Vec::new();
+        while Instant::now() < due
+            && timeout_at(due, self.found.recv_many(&mut batch, BATCH_MAX))
+                .await
+                .is_ok_and(|count| count > 0)
+        {
+            // The accounts that fail here are unsettled, so the check below reports them.
+            drop(self.check(std::mem::take(&mut batch)).await);
+        }
+        sleep_until(due).await;
+        let unsettled = Vec::from_iter(std::mem::take(&mut self.unsettled));
+        self.check(unsettled).await.into_round(Duration::ZERO)
+    }
+}
+
+impl TargetCheck {
+    async fn check(&mut self, queues: Vec<AccountQueue>) -> GroupFailures {
+        let mut failures = GroupFailures::default();
+        for queue in queues {
+            let checked = self.node.check_targets(&self.router, queue).await;
+            if checked == Ok(false) {
+                self.unsettled.remove(&queue);
+            } else {
+                self.unsettled.insert(queue);
+            }
+            if let Err(error) = checked {
+                failures.add(queue.group, format_args!("account {}: {error}", queue.account));
+            }
+        }
+        failures
+    }
+}
 
 impl Node {
     /// Returns the first targets that stand for nobody in the groups led here, as `OWNER: TARGET`.
@@ -52,42 +102,29 @@ impl Node {
         }
     }
 
-    /// Never returns.
-    pub(crate) async fn bind_targets(&self, router: &AccountRouter) {
-        self.until_identities().await;
-        let is_candidate: AccountPredicate = |rows| {
-            let targets = read::forwarding(rows)?.forward.targets;
-            Ok(!targets.is_empty()
-                && read::account(rows)?.is_some_and(|owner| is_unsettled(&owner, &targets)))
-        };
+    /// Starts the job, and returns the search that finds its accounts, which never returns.
+    pub(crate) fn spawn_target_check(
+        &self,
+        runner: &mut Runner,
+        router: &AccountRouter,
+    ) -> BoxFuture<'_, ()> {
         let (sender, found) = mpsc::channel(BATCH_MAX);
-        let search = find_queues(&self.store, &self.queues_due.targets, is_candidate, sender);
-        futures::future::join(search, self.check_candidates(router, found)).await;
-    }
-
-    async fn check_candidates(&self, router: &AccountRouter, mut found: mpsc::Receiver<AccountQueue>) {
-        let (mut unsettled, mut batch, mut due) = (BTreeSet::new(), Vec::new(), Instant::now() + CHECK_PAUSE);
-        loop {
-            // Both branches are cancel-safe.
-            tokio::select! {
-                biased;
-                () = tokio::time::sleep_until(due) => {
-                    batch.extend(std::mem::take(&mut unsettled));
-                    due = Instant::now() + CHECK_PAUSE;
-                }
-                _ = found.recv_many(&mut batch, BATCH_MAX) => {}
-            }
-            for queue in std::mem::take(&mut batch) {
-                match self.check_targets(router, queue).await {
-                    Ok(false) => drop(unsettled.remove(&queue)),
-                    Ok(true) => drop(unsettled.insert(queue)),
-                    Err(error) => {
-                        tracing::debug!(account = %queue.account, %error, "failed to check the targets of an account; will retry");
-                        unsettled.insert(queue);
-                    }
-                }
-            }
-        }
+        let job = TargetCheck {
+            node: self.clone(),
+            router: router.clone(),
+            found,
+            unsettled: BTreeSet::new(),
+        };
+        runner.spawn(SCHEDULE, job);
+        Box::pin(async move {
+            self.until_identities().await;
+            let is_candidate: AccountPredicate = |rows| {
+                let targets = read::forwarding(rows)?.forward.targets;
+                Ok(!targets.is_empty()
+                    && read::account(rows)?.is_some_and(|owner| is_unsettled(&owner, &targets)))
+            };
+            find_queues(&self.store, &self.queues_due.targets, is_candidate, sender).await;
+        })
     }
 
     /// Binds the targets of an account. Returns whether they have to be checked again.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use blobstore::{BlobId, BlobStore, CompactionStep, Error as BlobError, GroupId, ScrubStep};
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
+use jobs::{JobHealth, RoundError};
 use log_lines::with_causes;
 use mailstore::time::Timestamp;
 use observability::Metrics;
@@ -13,6 +14,10 @@ use opentelemetry::metrics::Counter;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+/// The names of the jobs. They record their outcomes themselves, because a poisoned store makes them end the process.
+const COMPACTION: &str = "compaction";
+const THOROUGH_COMPACTION: &str = "thorough_compaction";
+const SCRUB: &str = "scrub";
 /// Interval between blob compaction passes.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between checks whether the disk is filling.
@@ -33,6 +38,7 @@ const SCRUB_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 pub fn compact_blobs(
     blobs: BlobStore,
     bytes_per_second_max: u64,
+    health: JobHealth,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Failure>> {
     Box::pin(async move {
@@ -42,47 +48,46 @@ pub fn compact_blobs(
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
                 () = tokio::time::sleep(pause) => {
-                    pause = match run_step(&blobs, BlobStore::filling_step).await? {
-                        Some(CompactionStep::Copied(bytes)) => pause_after(bytes, bytes_per_second_max),
-                        Some(CompactionStep::Removed(_)) => Duration::ZERO,
-                        Some(CompactionStep::Idle) => FILLING_INTERVAL,
-                        None => COMPACTION_INTERVAL / 2,
+                    let step = run_step(&blobs, BlobStore::filling_step).await?;
+                    pause = match step {
+                        Ok(CompactionStep::Copied(bytes)) => pause_after(bytes, bytes_per_second_max),
+                        Ok(CompactionStep::Removed(_)) => Duration::ZERO,
+                        Ok(CompactionStep::Idle) => FILLING_INTERVAL,
+                        Err(_) => COMPACTION_INTERVAL / 2,
                     };
+                    health.record(THOROUGH_COMPACTION, step.map(drop));
                     continue;
                 }
                 _ = ticks.tick() => {}
             }
-            let has_more = |step| step != CompactionStep::Idle && !stop.is_cancelled();
-            while run_step(&blobs, BlobStore::compaction_step)
-                .await?
-                .is_some_and(has_more)
-            {}
+            let compacted = loop {
+                match run_step(&blobs, BlobStore::compaction_step).await? {
+                    Ok(step) if step != CompactionStep::Idle && !stop.is_cancelled() => {}
+                    last => break last,
+                }
+            };
             let indexed = blobs.clone();
             let indexed = tokio::task::spawn_blocking(move || indexed.index_step()).await;
-            if let Err(error) = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")? {
-                tracing::warn!(
-                    error = with_causes(&error),
-                    "failed to index a blob segment; will retry"
-                );
-            }
+            let indexed = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")?;
+            health.record(
+                COMPACTION,
+                compacted.and(indexed.map(drop).map_err(RoundError::from)),
+            );
         }
     })
 }
 
-/// Runs one step. Returns `None` after an error that a later step may not meet.
+/// Runs one step. The inner error is one that a later step may not meet.
 async fn run_step(
     blobs: &BlobStore,
     step: fn(&BlobStore) -> Result<CompactionStep, BlobError>,
-) -> Result<Option<CompactionStep>, Failure> {
+) -> Result<Result<CompactionStep, RoundError>, Failure> {
     let blobs = blobs.clone();
     let step = tokio::task::spawn_blocking(move || step(&blobs)).await;
     match step.or_exit(Exit::TemporaryFailure, "compaction")? {
-        Ok(step) => Ok(Some(step)),
+        Ok(step) => Ok(Ok(step)),
         Err(error @ BlobError::Poisoned { .. }) => Err(error).or_exit(Exit::Io, "blobs"),
-        Err(error) => {
-            tracing::warn!(error = with_causes(&error), "failed to compact blobs; will retry");
-            Ok(None)
-        }
+        Err(error) => Ok(Err(error.into())),
     }
 }
 
@@ -169,6 +174,7 @@ pub async fn scrub_blobs(
     pace: ScrubPace,
     progress: ScrubProgress,
     report: impl Fn(mailstore::GroupId, mailstore::BlobId),
+    health: JobHealth,
     stop: CancellationToken,
 ) -> Result<(), Failure> {
     let (mut pause, position) = match ScrubState::decode(&progress.saved) {
@@ -188,12 +194,13 @@ pub async fn scrub_blobs(
         }
         let step = tokio::task::spawn_blocking(move || (scrub.step(SCRUB_STEP_BYTES), scrub)).await;
         let (step, read_so_far) = step.or_exit(Exit::TemporaryFailure, "blob scrub")?;
-        let step = step.unwrap_or_else(|error| {
-            tracing::warn!(error = with_causes(&error), "failed to scrub blobs; will retry");
-            ScrubStep {
-                bytes: SCRUB_STEP_BYTES,
-                ..ScrubStep::default()
-            }
+        if let Err(error) = &step {
+            tracing::warn!(error = with_causes(error), "failed to scrub blobs; will retry");
+        }
+        health.record(SCRUB, step.as_ref().map(drop).map_err(RoundError::from));
+        let step = step.unwrap_or(ScrubStep {
+            bytes: SCRUB_STEP_BYTES,
+            ..ScrubStep::default()
         });
         log_corruption(&step, damaged.as_ref());
         for (group, blob) in &step.corrupt {
@@ -256,7 +263,12 @@ mod tests {
             let opened = Engine::open(Arc::new(disk.clone()), disk_path("blobs"), options);
             let blobs = BlobStore::inline(opened.expect("opened").0);
             let compact = async || {
-                let compaction = compact_blobs(blobs.clone(), 1 << 20, CancellationToken::new());
+                let compaction = compact_blobs(
+                    blobs.clone(),
+                    1 << 20,
+                    JobHealth::default(),
+                    CancellationToken::new(),
+                );
                 assert!(
                     tokio::time::timeout(COMPACTION_INTERVAL * 2, compaction)
                         .await
@@ -333,7 +345,14 @@ mod tests {
             save: Arc::new(|_| ()),
             now: Timestamp(0),
         };
-        let rounds = scrub_blobs((blobs.clone(), damaged), pace, progress, report, stop.clone());
+        let rounds = scrub_blobs(
+            (blobs.clone(), damaged),
+            pace,
+            progress,
+            report,
+            JobHealth::default(),
+            stop.clone(),
+        );
         let over = async {
             tokio::time::sleep(SCRUB_DELAY + Duration::from_secs(1800)).await;
             stop.cancel();
@@ -378,7 +397,14 @@ mod tests {
             };
             let found = parking_lot::Mutex::new(Vec::new());
             let report = |group: mailstore::GroupId, _| found.lock().push(group.0);
-            let scrub = scrub_blobs((blobs.clone(), None), pace, progress, report, stop);
+            let scrub = scrub_blobs(
+                (blobs.clone(), None),
+                pace,
+                progress,
+                report,
+                JobHealth::default(),
+                stop,
+            );
             assert!(tokio::time::timeout(time, scrub).await.is_err());
             found.into_inner()
         };

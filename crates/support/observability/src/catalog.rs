@@ -11,7 +11,7 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, DELIVERY,
-    DIRECTION, DISK, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, KNOWLEDGE, LEVEL, LIMIT, LOGIN,
+    DIRECTION, DISK, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB, KNOWLEDGE, LEVEL, LIMIT, LOGIN,
     LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL, REPLICA, REQUEST,
     RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
 };
@@ -411,6 +411,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Longest time since a split in progress began or moved a batch, not counting a pause. Reported by the leader of \
          group 0, and 0 on other nodes.",
+    )),
+    in_seconds(gauge(
+        "facteur_job_failing",
+        &[JOB],
+        "Time from the first to the last of a background job's failures in a row; 0 after a success.",
     )),
     in_bytes(gauge(
         "facteur_disk_replicas",

@@ -6,7 +6,7 @@
 
 mod facts;
 mod linearizer;
-mod model;
+pub(crate) mod model;
 mod operation;
 
 pub use facts::{Client, Facts};

@@ -5,11 +5,11 @@ mod caching_client;
 mod client;
 mod connection;
 mod dump;
-mod facts;
+pub(crate) mod facts;
 mod service;
-mod view;
+pub(crate) mod view;
 mod watcher;
-mod wire;
+pub(crate) mod wire;
 
 use std::sync::Arc;
 

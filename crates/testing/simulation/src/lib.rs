@@ -77,3 +77,13 @@ pub use sieve_options::sieve_options;
 pub use sites::SECOND_SITE;
 pub use slow_disk::SlowDisk;
 pub use world::{World, WorldOptions};
+
+/// For the tests in `tests/integration/internals`. With tests of its own, this crate would be compiled twice.
+#[doc(hidden)]
+pub mod internals {
+    pub use crate::checker::model::apply;
+    pub use crate::imap::facts::{MailFacts, MessageLocation, Token};
+    pub use crate::imap::view::SessionView;
+    pub use crate::imap::wire::{Response, take};
+    pub use crate::nemesis::{Event, plan};
+}

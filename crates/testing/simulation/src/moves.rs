@@ -34,7 +34,7 @@ pub enum Moves {
 
 /// A requested move.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum MoveKind {
+pub enum MoveKind {
     /// A replica of a random group moves to a machine that has none.
     Replica,
     /// The upper or lower slots of a random group move to another group, with their accounts.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cluster_tests::cluster::{Cluster, timed};
 use cluster_tests::imap::Status;
-use cluster_tests::{Imap, log, mail};
+use cluster_tests::{Imap, log, mail, wait};
 
-use super::{bodies, cluster, login_via_other_proxy};
+use super::{bodies, cluster_with_default_timers, login_via_other_proxy};
 
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(4);
 /// A failure before the default timeout shows that the setting applies. The router's tests check the exact time.
@@ -35,9 +35,14 @@ fn is_refused_in_time(client: &mut Imap, command: &[u8]) {
     );
 }
 
+fn await_line(cluster: &Cluster, text: &str) {
+    wait::until(text, || cluster.proxies[0].has_logged(&[text]).then_some(()));
+}
+
 /// Kills two of three nodes, lets a session's commands time out, and checks that it continues afterwards.
 fn session_survives(lose: impl Fn(&mut Cluster, usize)) {
-    let mut cluster = cluster(|options| options.set("cluster", "leaderless_timeout", "\"4s\""));
+    let mut cluster =
+        cluster_with_default_timers(|options| options.set("cluster", "leaderless_timeout", "\"4s\""));
     let mut client = Imap::login(cluster.access());
     let mut watcher = login_via_other_proxy(&cluster);
     let first = mail::message("First", "by all three");
@@ -52,9 +57,11 @@ fn session_survives(lose: impl Fn(&mut Cluster, usize)) {
     let head = format!("APPEND INBOX {{{}+}}\r\n", second.len());
     is_refused_in_time(&mut client, &[head.as_bytes(), &second].concat());
     is_refused_in_time(&mut client, b"STATUS INBOX (MESSAGES)");
+    await_line(&cluster, "a group is unavailable");
     cluster.revive_nodes();
     cluster.settle();
     client.ok("UID STORE 1 +FLAGS (\\Flagged)");
+    await_line(&cluster, "a group is available again");
     let third = mail::message("Third", "by all three again");
     client.append_to_inbox(&third);
     let found = bodies(&mut client);

@@ -80,9 +80,9 @@ fn processes_starting_with_skewed_clocks_follow_their_peers() {
         ..Plan::default()
     };
     let mut cluster = Cluster::build(plan, |party, options| match party {
-        Party::Node(0) => with_clock(options, &clocks[0]),
-        Party::Proxy(0) => with_clock(options, &clocks[1]),
-        _ => options,
+        Party::Node(0) => with_clock(options.slow_elections(), &clocks[0]),
+        Party::Proxy(0) => with_clock(options.slow_elections(), &clocks[1]),
+        _ => options.slow_elections(),
     });
     for clock in &clocks {
         std::fs::write(clock, "+5h").expect("another time");
@@ -224,8 +224,8 @@ fn a_node_that_boots_with_a_fast_clock_follows_its_only_peer() {
         ..Plan::default()
     };
     let mut cluster = Cluster::build(plan, |party, options| match party {
-        Party::Node(0) => with_clock(options, &clock),
-        _ => options,
+        Party::Node(0) => with_clock(options.slow_elections(), &clock),
+        _ => options.slow_elections(),
     });
     cluster.nodes.iter_mut().for_each(Server::kill);
     std::fs::write(&clock, "+9h").expect("another time");

@@ -10,12 +10,13 @@ use mailstore::StoreError;
 use tokio::time::Instant;
 use topology::Topology;
 
+use super::repairs::Repairs;
 use super::{CONCURRENT_GROUPS_MAX, Controller};
 use crate::replicas::voters_of;
 
 const AUDIT_INTERVAL: Duration = Duration::from_secs(20);
 
-impl Controller {
+impl Repairs {
     /// Finds the groups whose members differ from their replicas. Wakes no quiesced group unless something differs.
     pub(super) async fn audit_if_due(&mut self, known: &Topology) -> Result<(), StoreError> {
         if self
@@ -24,13 +25,13 @@ impl Controller {
         {
             return Ok(());
         }
-        self.replace_foreign_topology(known).await?;
+        self.controller.replace_foreign_topology(known).await?;
         let settled = known
             .groups
             .iter()
             .filter(|(_, group)| group.founder.is_none() && group.change.is_none());
         let settled: Vec<_> = settled.map(|(id, group)| (*id, group.clone())).collect();
-        let replicas = &self.replicas;
+        let replicas = &self.controller.replicas;
         let compared = stream::iter(settled).map(|(id, placed)| async move {
             let view = replicas.find_leader(id, &placed.replicas).await.ok()?.view;
             let learners = view
@@ -54,7 +55,9 @@ impl Controller {
         self.last_audit = Some(Instant::now());
         Ok(())
     }
+}
 
+impl Controller {
     /// Outbids a cached topology that group 0 never committed. A replica that has diverged may have spread it, and
     /// processes accept only higher epochs.
     async fn replace_foreign_topology(&self, known: &Topology) -> Result<(), StoreError> {

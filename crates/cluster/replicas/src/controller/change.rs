@@ -14,7 +14,8 @@ use mailstore::{GroupId, StoreError};
 use rpc::GroupView;
 use topology::{Command, Group, MoveOutcome, NodeLiveness, NodeState, Topology};
 
-use super::{Controller, unchanged};
+use super::Controller;
+use super::submit::unchanged;
 use crate::replicas::{GroupLeader, Members, voters_of};
 
 /// Maximum steps of one group in a round; an undisturbed change takes three.
@@ -31,6 +32,17 @@ enum Step {
     Finish,
 }
 
+/// Where a group stands after its steps of one round.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Progress {
+    /// Its members are those of the topology.
+    Agrees,
+    /// The next round takes its next step.
+    Continues,
+    /// It takes no step, for this reason.
+    Waits(&'static str),
+}
+
 /// What a node can do for a group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Prospect {
@@ -42,16 +54,15 @@ enum Prospect {
 }
 
 impl Controller {
-    /// Takes the steps that a group is ready for, and returns whether it agrees with the topology. `earlier` was read
-    /// before this call.
+    /// Takes the steps that a group is ready for. `earlier` was read before this call.
     pub(super) async fn advance(
         &self,
         earlier: &Topology,
         observed: &NodeLiveness,
         id: GroupId,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Progress, StoreError> {
         let Some(placed) = earlier.groups.get(&id).map(|group| &group.replicas) else {
-            return Ok(true);
+            return Ok(Progress::Agrees);
         };
         for _ in 0..STEPS_MAX {
             let leader = self.replicas.find_leader(id, placed).await?;
@@ -60,7 +71,7 @@ impl Controller {
                 .as_ref()
                 .and_then(|known| Some((known, known.groups.get(&id)?)))
             else {
-                return Ok(true);
+                return Ok(Progress::Agrees);
             };
             let GroupLeader { control, view } = &leader;
             let preferred = topology.preferred_leaders().get(&id).copied();
@@ -78,20 +89,30 @@ impl Controller {
                 Step::ChangeVoters(voters) => {
                     control.change_voters(id, ids(&voters), view.membership).await?
                 }
-                Step::TransferLeader(to) => return control.transfer_leader(id, to.0).await.map(|()| false),
-                Step::Abandon => {
-                    tracing::info!(
-                        group = id.0,
-                        "abandoning a replica change, because a node that it needs is gone, leaving or in the standby site"
-                    );
-                    let is_current = |now: &Topology| unchanged(now.groups.get(&id) == Some(group));
-                    self.submit_if(&Command::AbandonChange(id), &is_current).await?;
+                Step::TransferLeader(to) => {
+                    return control
+                        .transfer_leader(id, to.0)
+                        .await
+                        .map(|()| Progress::Continues);
                 }
-                Step::Finish if group.change.is_none() => return Ok(true),
-                Step::Finish => return self.finish(earlier, (id, group), &leader).await.map(|()| true),
+                Step::Abandon => {
+                    let is_current = |now: &Topology| unchanged(now.groups.get(&id) == Some(group));
+                    if self
+                        .submit_if(&Command::AbandonChange(id), &is_current)
+                        .await?
+                        .is_committed()
+                    {
+                        tracing::info!(
+                            group = id.0,
+                            "abandoning a replica change, because a node that it needs is gone, leaving or in the standby site"
+                        );
+                    }
+                }
+                Step::Finish if group.change.is_none() => return Ok(Progress::Agrees),
+                Step::Finish => return self.finish(earlier, (id, group), &leader).await,
             }
         }
-        Ok(false)
+        Ok(Progress::Continues)
     }
 
     fn prospect(&self, topology: &Topology, observed: &NodeLiveness, node: NodeId) -> Prospect {
@@ -111,10 +132,14 @@ impl Controller {
         earlier: &Topology,
         (id, group): (GroupId, &Group),
         leader: &GroupLeader,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Progress, StoreError> {
         let has_no_new_slots =
             |topology: &Topology| topology.slots == earlier.slots && !awaits_slot_move(topology, id);
-        unchanged(has_no_new_slots(earlier))?;
+        if !has_no_new_slots(earlier) {
+            return Ok(Progress::Waits(
+                "a move of slots to the group has yet to be closed",
+            ));
+        }
         let (voters, upto) = (
             voters_of(&leader.view),
             leader.view.last_index.unwrap_or_default(),
@@ -126,7 +151,15 @@ impl Controller {
             .await?;
         let is_current =
             |now: &Topology| unchanged(now.groups.get(&id) == Some(group) && has_no_new_slots(now));
-        self.submit_if(&Command::FinishChange(id), &is_current).await
+        if !self
+            .submit_if(&Command::FinishChange(id), &is_current)
+            .await?
+            .is_committed()
+        {
+            return Ok(Progress::Continues);
+        }
+        tracing::info!(group = id.0, "replica change ended");
+        Ok(Progress::Agrees)
     }
 }
 

@@ -3,33 +3,50 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::ids::ReplicaId;
 use mailstore::slots::MoveId;
 use mailstore::{Rejection, StoreError};
 use rpc::SlotMove;
 use topology::{Command, CommandApplied, MoveOutcome, Topology};
 
+use super::submit::log_rejection;
 use crate::replicas::Replicas;
 use crate::slots::{RecordedMove, SlotLedger, SlotMover, SlotStage};
 
 /// Delay between rounds while slots are moving.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Moves slots whenever this node leads group 0, checking for work every `interval`. Never returns.
-pub(super) async fn move_slots(replicas: &Replicas, interval: Duration) {
-    let mover = SlotMover::new(replicas.clone(), TopologyLedger(replicas.clone()));
-    // The cached topology suffices to see that there is nothing to do, and wakes no quiesced group.
-    let known = replicas.topology_cache();
-    loop {
-        let moves = known.get().is_some_and(|known| !known.moves.is_empty());
-        if moves
-            && replicas.leads_topology()
-            && let Err(error) = mover.round().await
-        {
-            tracing::debug!(%error, "slot move round failed; retrying");
+/// Starts the job that moves slots whenever this node leads group 0, and checks for work every `interval`.
+pub(super) fn spawn_mover(runner: &mut Runner, replicas: &Replicas, interval: Duration) {
+    let job = SlotMoves {
+        mover: SlotMover::new(replicas.clone(), TopologyLedger(replicas.clone())),
+        replicas: replicas.clone(),
+        interval,
+    };
+    // The source of a failed move may be frozen, so the pause does not grow.
+    runner.spawn(Schedule::new("slot_moves", PAUSE, PAUSE), job);
+}
+
+struct SlotMoves {
+    mover: SlotMover<TopologyLedger>,
+    replicas: Replicas,
+    interval: Duration,
+}
+
+#[async_trait]
+impl Job for SlotMoves {
+    async fn round(&mut self) -> Round {
+        // The cached topology suffices to see that there is nothing to do, and wakes no quiesced group.
+        let known = self.replicas.topology_cache().get();
+        if known.is_none_or(|known| known.moves.is_empty()) {
+            return Ok(self.interval);
+        }
+        if self.replicas.leads_topology() {
+            self.mover.round().await?;
         }
         // Poll quickly during a move: a new leader may inherit frozen slots, which block clients.
-        tokio::time::sleep(if moves { PAUSE } else { interval }).await;
+        Ok(PAUSE)
     }
 }
 
@@ -46,7 +63,7 @@ fn applied(
     command: &Command,
     reply: Result<CommandApplied, topology::Rejection>,
 ) -> Result<CommandApplied, StoreError> {
-    super::log_rejection(command, reply);
+    log_rejection(command, reply);
     reply.map_err(|_| StoreError::Rejected(Rejection::SlotStep))
 }
 
@@ -77,9 +94,12 @@ impl SlotLedger for TopologyLedger {
                 .moves
                 .get(&moving)
                 .and_then(|moved| topology.groups.get(&moved.to));
-            super::unchanged(
-                target.is_none_or(|target| holders.iter().all(|holder| target.replicas.contains_key(holder))),
-            )
+            target
+                .is_none_or(|target| holders.iter().all(|holder| target.replicas.contains_key(holder)))
+                .then_some(())
+                .ok_or(StoreError::unavailable(
+                    "the target has lost a replica that fetched the bodies",
+                ))
         };
         let command = Command::FinishSlotMove(moving);
         Ok(

@@ -1,81 +1,137 @@
 //! Begins splits, starts their batches and ends them. The topology holds all their state, so any controller can continue.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use cluster_state::{ClusterState, Counting};
+use jobs::{Job, Round};
 use mailstore::{GroupId, StoreError};
 use rpc::ClusterAdmin;
 use tokio::time::Instant;
-use topology::{Command, LayoutStep, NodeLiveness, SplitPlanner, Topology};
+use topology::{Command, Hold, LayoutStep, NodeLiveness, SplitPlanner, Topology};
 
-use super::{Controller, FAST_ROUNDS, unchanged};
+use super::submit::{Objection, Submitted, unchanged};
+use super::{Controller, FastRounds};
 use crate::replicas::Reporter;
+use crate::rounds::{GroupFailures, WaitReasons};
 
 /// Bounds of the delay before a step is tried again, which doubles. A batch that is aborted may have paused writes.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_mins(10);
 
+/// The job.
+pub(super) struct Splits {
+    controller: Arc<Controller>,
+    fast_rounds: FastRounds,
+    /// By the group that is being split.
+    waits: WaitReasons,
+}
+
+/// Takes the steps of splits. The job shares it with balancing, which lets due steps go first.
+#[derive(Default)]
+pub(super) struct Splitter {
+    /// By the new group of each split.
+    attempts: BTreeMap<GroupId, Attempt>,
+}
+
 /// The last attempt at a step of one split.
-pub(super) struct Attempt {
+struct Attempt {
     /// The slots that were left to move, which identify the step; `None` before the split.
     slots_left: Option<usize>,
     ended: Instant,
     delay: Duration,
+    /// `None` until it has ended.
+    outcome: Option<Result<Submitted, StoreError>>,
 }
 
-impl Controller {
-    /// Takes all steps that are due. A split that ends is followed by the next at once, before balancing can move its source.
-    pub(super) async fn advance_splits(
+#[async_trait]
+impl Job for Splits {
+    async fn round(&mut self) -> Round {
+        let controller = &*self.controller;
+        let Some((known, observed)) = controller.observe_known().await else {
+            self.waits.retain(|_| false);
+            return Ok(controller.interval());
+        };
+        let mut splitter = controller.splitter.lock().await;
+        let current = splitter.advance(controller, known, &observed).await;
+        let mut reasons = controller.holds_on_splits(&current, &observed);
+        let mut failures = GroupFailures::default();
+        // A step that is still due waits for its next attempt, so the outcome of its last one stands.
+        for step in controller.split_steps(&current, &observed) {
+            let Some(from) = source_of(&current, &step) else {
+                continue;
+            };
+            match splitter.last_outcome(&step) {
+                Some(Ok(Submitted::Rejected(Objection::Unsafe(refusal)))) => {
+                    reasons.insert(from, refusal.clone());
+                }
+                Some(Ok(Submitted::Rejected(Objection::Invalid(rejection)))) => failures.add(from, rejection),
+                Some(Err(error)) => failures.add(from, error),
+                Some(Ok(Submitted::Committed | Submitted::Rejected(Objection::Outdated))) | None => {}
+            }
+        }
+        self.waits.retain(|from| reasons.contains_key(&from));
+        for (from, reason) in &reasons {
+            self.waits.set(*from, reason);
+        }
+        failures.into_round(controller.interval())
+    }
+
+    async fn woken(&mut self) {
+        self.fast_rounds.next().await;
+    }
+}
+
+impl Splits {
+    pub(super) fn new(controller: &Arc<Controller>) -> Self {
+        Self {
+            controller: Arc::clone(controller),
+            fast_rounds: FastRounds::of(controller),
+            waits: WaitReasons::of("split"),
+        }
+    }
+}
+
+impl Splitter {
+    /// Takes all steps that are due, and returns the topology after them. A split that ends is followed by the next at once, before
+    /// balancing can move its source.
+    pub(super) async fn advance(
         &mut self,
+        controller: &Controller,
         mut known: Arc<Topology>,
         observed: &NodeLiveness,
-    ) -> Result<(), StoreError> {
-        self.split_attempts
+    ) -> Arc<Topology> {
+        self.attempts
             .retain(|to, _| known.layout.splits.contains_key(to) || !known.groups.contains_key(to));
         for (_, attempt) in self
-            .split_attempts
+            .attempts
             .iter_mut()
             .filter(|(to, _)| known.is_moving_slots(**to))
         {
             attempt.ended = Instant::now();
         }
-        while let Some(command) = self
+        while let Some(command) = controller
             .split_steps(&known, observed)
             .into_iter()
             .find(|step| self.begin_attempt(&known, step))
         {
-            self.submit_split_step(&command, observed).await?;
-            self.fast_rounds_left = FAST_ROUNDS;
-            let Some(current) = self.replicas.read_topology().await? else {
+            let outcome = controller.submit_split_step(&command, observed).await;
+            if let Some(attempt) = target_of(&command).and_then(|to| self.attempts.get_mut(&to)) {
+                attempt.outcome = Some(outcome);
+            }
+            // The job that changes replicas reads it too, and reports a lasting failure.
+            let Ok(Some(current)) = controller.replicas.read_topology().await else {
                 break;
             };
             known = Arc::new(current);
         }
-        Ok(())
+        known
     }
 
-    /// Returns whether a group is being split, or may have to be.
-    pub(super) fn has_splits_ahead(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
-        let planner = SplitPlanner::new(topology, observed);
-        let limit = planner
-            .limit(self.options.group_bytes_max)
-            .filter(|_| topology.next_group().is_some());
-        !topology.layout.splits.is_empty()
-            || limit.is_some_and(|limit| !planner.is_measured() || !planner.due(limit).is_empty())
-    }
-
-    fn split_steps(&self, topology: &Topology, observed: &NodeLiveness) -> Vec<Command> {
-        let may_begin = self.options.rebalances || topology.balancing;
-        let bytes_max = if may_begin {
-            self.options.group_bytes_max
-        } else {
-            0
-        };
-        if bytes_max == 0 && topology.layout.splits.is_empty() {
-            return Vec::new();
-        }
-        SplitPlanner::new(topology, observed).plan(bytes_max)
+    fn last_outcome(&self, step: &Command) -> Option<&Result<Submitted, StoreError>> {
+        self.attempts.get(&target_of(step)?)?.outcome.as_ref()
     }
 
     /// Returns whether a step may be tried now, and if so records the attempt.
@@ -89,41 +145,115 @@ impl Controller {
             .get(&to)
             .map(|split| topology.slots_left(split).count());
         let last = self
-            .split_attempts
+            .attempts
             .get(&to)
             .filter(|last| last.slots_left == slots_left);
         if last.is_some_and(|last| last.ended.elapsed() < last.delay) {
             return false;
         }
         let delay = last.map_or(RETRY_DELAY_MIN, |last| (last.delay * 2).min(RETRY_DELAY_MAX));
-        self.split_attempts.insert(
+        self.attempts.insert(
             to,
             Attempt {
                 slots_left,
                 ended: Instant::now(),
                 delay,
+                outcome: None,
             },
         );
         true
     }
+}
+
+impl Controller {
+    /// Returns whether a group is being split, or may have to be.
+    pub(super) fn has_splits_ahead(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
+        let planner = SplitPlanner::new(topology, observed);
+        let limit = planner
+            .limit(self.options.group_bytes_max)
+            .filter(|_| topology.next_group().is_some());
+        !topology.layout.splits.is_empty()
+            || limit.is_some_and(|limit| !planner.is_measured() || !planner.due(limit).is_empty())
+    }
+
+    /// Returns a planner and the size limit that it is to apply, unless no split is in progress and none may begin.
+    fn split_planner<'a>(
+        &self,
+        topology: &'a Topology,
+        observed: &'a NodeLiveness,
+    ) -> Option<(SplitPlanner<'a>, u64)> {
+        let may_begin = self.options.rebalances || topology.balancing;
+        let bytes_max = if may_begin {
+            self.options.group_bytes_max
+        } else {
+            0
+        };
+        (bytes_max > 0 || !topology.layout.splits.is_empty())
+            .then(|| (SplitPlanner::new(topology, observed), bytes_max))
+    }
+
+    fn split_steps(&self, topology: &Topology, observed: &NodeLiveness) -> Vec<Command> {
+        self.split_planner(topology, observed)
+            .map(|(planner, bytes_max)| planner.plan(bytes_max))
+            .unwrap_or_default()
+    }
+
+    /// Returns why the planner holds back the splits in progress and that of the largest group, by the group to be split.
+    fn holds_on_splits(&self, topology: &Topology, observed: &NodeLiveness) -> BTreeMap<GroupId, String> {
+        let Some((planner, bytes_max)) = self.split_planner(topology, observed) else {
+            return BTreeMap::new();
+        };
+        // A split whose batch is moving does not wait.
+        let resting = topology
+            .layout
+            .splits
+            .iter()
+            .filter(|(to, _)| !topology.is_moving_slots(**to));
+        let begun = resting.filter_map(|(to, split)| Some((split.from, planner.advance(*to, split).err()?)));
+        let next = planner.limit(bytes_max).and_then(|limit| {
+            let from = *planner.due(limit).first()?;
+            Some((from, planner.begin(from, limit).err()?))
+        });
+        let holds: Vec<(GroupId, Hold)> = begun.chain(next).collect();
+        if holds.is_empty() {
+            return BTreeMap::new();
+        }
+        let state = ClusterState::new(topology.clone(), Vec::new());
+        holds
+            .into_iter()
+            .map(|(from, hold)| (from, state.describe_hold(hold)))
+            .collect()
+    }
 
     /// Commits a step if it is still planned, and passes the checks of an administrator's command.
-    async fn submit_split_step(&self, command: &Command, observed: &NodeLiveness) -> Result<(), StoreError> {
+    async fn submit_split_step(
+        &self,
+        command: &Command,
+        observed: &NodeLiveness,
+    ) -> Result<Submitted, StoreError> {
         let reports = Reporter::new(self.replicas.clone()).report().await?;
         let is_safe = |now: &Topology| {
             unchanged(self.split_steps(now, observed).contains(command))?;
             let state = ClusterState::new(now.clone(), reports.clone());
             state
                 .check_command(command, Some(Counting::UpToDate))
-                .map_err(|refusal| {
-                    tracing::info!(to = target_of(command).map(|to| to.0), %refusal, "a split waits");
-                    StoreError::unavailable("the next step of a split is not safe yet")
-                })
+                .map_err(|refusal| Objection::Unsafe(refusal.to_string()))
         };
-        self.submit_if(command, &is_safe).await?;
-        log_step(command);
-        Ok(())
+        let submitted = self.submit_if(command, &is_safe).await?;
+        if submitted.is_committed() {
+            log_step(command);
+            self.hurry();
+        }
+        Ok(submitted)
     }
+}
+
+/// Returns the group that a command splits.
+fn source_of(topology: &Topology, command: &Command) -> Option<GroupId> {
+    if let Command::Layout(LayoutStep::BeginSplit(new)) = command {
+        return Some(new.split.from);
+    }
+    Some(topology.layout.splits.get(&target_of(command)?)?.from)
 }
 
 /// Returns the new group of the split that a command belongs to.

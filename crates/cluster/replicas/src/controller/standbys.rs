@@ -7,43 +7,52 @@ use mailstore::{GroupId, NodeId, StoreError};
 use tokio::time::timeout;
 use topology::{Command, NodeLiveness, NodeState, StandbyChange, Topology, plan_standbys};
 
-use super::{Controller, FAST_ROUNDS, unchanged};
+use super::Controller;
+use super::repairs::Repairs;
+use super::submit::unchanged;
 
 /// Timeout of a check, and the maximum at once. The repair of voters waits for them.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 const CHECKS_MAX: usize = 64;
 
-impl Controller {
+impl Repairs {
     pub(super) async fn place_standbys(&mut self, observed: &NodeLiveness) -> Result<(), StoreError> {
-        let known = self.replicas.topology_cache().get();
-        if known.is_none_or(|known| plan_standbys(&known, observed, &self.limits()).is_empty()) {
+        let controller = &*self.controller;
+        let limits = controller.limits();
+        let known = controller.replicas.topology_cache().get();
+        if known.is_none_or(|known| plan_standbys(&known, observed, &limits).is_empty()) {
             return Ok(());
         }
-        let Some(topology) = self.replicas.read_topology().await? else {
+        let Some(topology) = &controller.replicas.read_topology().await? else {
             return Ok(());
         };
-        let (this, topology) = (&*self, &topology);
         let checks =
-            stream::iter(plan_standbys(topology, observed, &self.limits())).map(|(id, change)| async move {
-                let checked =
-                    timeout(CHECK_TIMEOUT, this.check_standbys(topology, observed, id, change)).await;
+            stream::iter(plan_standbys(topology, observed, &limits)).map(|(id, change)| async move {
+                let checked = timeout(
+                    CHECK_TIMEOUT,
+                    controller.check_standbys(topology, observed, id, change),
+                )
+                .await;
                 (checked == Ok(Ok(()))).then_some((id, change))
             });
         let checked: Vec<_> = checks.buffered(CHECKS_MAX).collect().await;
         for (id, change) in checked.into_iter().flatten() {
-            tracing::info!(group = id.0, ?change, "changing the standbys of a group");
             let is_current = |now: &Topology| {
                 let is_same_group = now.groups.get(&id) == topology.groups.get(&id);
                 unchanged(is_same_group && now.nodes == topology.nodes && now.sites == topology.sites)
             };
-            self.submit_if(&Command::ChangeStandbys(id, change), &is_current)
-                .await?;
-            self.disagreeing.insert(id);
-            self.fast_rounds_left = FAST_ROUNDS;
+            let command = Command::ChangeStandbys(id, change);
+            if controller.submit_if(&command, &is_current).await?.is_committed() {
+                tracing::info!(group = id.0, ?change, "changing the standbys of a group");
+                self.disagreeing.insert(id);
+                controller.hurry();
+            }
         }
         Ok(())
     }
+}
 
+impl Controller {
     /// Fails unless a majority of the filled standbys after a change has all that a barrier may have confirmed before it.
     async fn check_standbys(
         &self,

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use consensus::{Group, LogPosition, MailMachine, ReplicaId};
 use futures::future::BoxFuture;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
+use jobs::{Runner, Schedule};
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Replicas;
 use super::stable_reads::catching_up;
+use crate::rounds::GroupFailures;
 use fetch::BatchPermits;
 use positions::Positions;
 use throttle::Backoff;
@@ -261,19 +263,15 @@ impl Replicas {
         Ok(())
     }
 
-    /// Backfills learners and standbys until `stop` is cancelled.
+    /// Backfills learners and standbys until `stop` is cancelled. Interrupted work is redone after the next start.
     pub fn fill_learners(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let fill = self.for_each_replica(|group| async move {
-                if !group.votes() && !self.is_standby(group.id()) {
-                    self.fill(group.id()).await?;
-                }
-                Ok(())
-            });
-            // Interrupted work is redone after the next start.
-            let _ = stop
-                .run_until_cancelled(async { tokio::join!(fill, self.keep_standbys()) })
-                .await;
+            let mut runner = Runner::new(&self.inner.jobs);
+            self.spawn_for_each_replica(&mut runner, "learner_backfill", Self::fill_learner);
+            tokio::join!(
+                runner.run(stop.clone()),
+                stop.run_until_cancelled(self.keep_standbys())
+            );
         })
     }
 
@@ -281,54 +279,73 @@ impl Replicas {
     /// long transfer for one group does not hide what another one lacks. Also saves how far all replicas were checked.
     pub fn fill_voters(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let count = self.for_each_replica(|group| async move {
-                let fill = self.inner.fills.of(group.id());
-                // A running backfill updates the count itself.
-                let Some(mut fill) = fill.try_lock().ok().filter(|_| group.votes()) else {
-                    return Ok(());
-                };
-                self.count(&group, &mut fill).await
-            });
-            let fetch = self.for_each_replica(|group| async move {
-                let lacking = self.inner.fills.lacking(group.id(), group.replica());
-                if !group.votes() || lacking.unwrap_or(0) == 0 || self.disk_at_reserve() {
-                    return Ok(());
-                }
-                let fill = self.inner.fills.of(group.id());
-                let mut fill = fill.lock().await;
-                if fill.retry.is_none_or(|due| due <= Instant::now()) {
-                    self.fetch(group.id(), &mut fill).await;
-                    self.inner.fills.publish(group.id(), &fill);
-                }
-                Ok(())
-            });
-            // Interrupted work is redone after the next start.
-            let _ = stop
-                .run_until_cancelled(async { tokio::join!(count, fetch, self.keep_positions_saved()) })
-                .await;
+            let mut runner = Runner::new(&self.inner.jobs);
+            self.spawn_for_each_replica(&mut runner, "body_check", Self::count_for_voter);
+            self.spawn_for_each_replica(&mut runner, "voter_backfill", Self::fetch_for_voter);
+            tokio::join!(
+                runner.run(stop.clone()),
+                stop.run_until_cancelled(self.keep_positions_saved())
+            );
             self.save_positions().await;
         })
     }
 
-    /// Runs `work` for each mail replica every [`FILL_INTERVAL`]. Never returns.
-    async fn for_each_replica<F>(&self, work: impl Fn(Arc<Group<MailMachine>>) -> F)
-    where
-        F: Future<Output = Result<(), StoreError>>,
-    {
-        let mut due = tokio::time::interval(FILL_INTERVAL);
-        due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            due.tick().await;
-            let groups = stream::iter(self.inner.groups.all());
-            let pass = groups.for_each_concurrent(GROUPS_MAX, |group| {
-                let (id, work) = (group.id(), work(group));
-                async move {
-                    if let Err(error) = work.await {
-                        tracing::debug!(group = id.0, %error, "failed to check for missing bodies; retrying");
-                    }
-                }
-            });
-            pass.await;
+    async fn fill_learner(self, group: Arc<Group<MailMachine>>) -> Result<(), StoreError> {
+        if !group.votes() && !self.is_standby(group.id()) {
+            self.fill(group.id()).await?;
         }
+        Ok(())
+    }
+
+    async fn count_for_voter(self, group: Arc<Group<MailMachine>>) -> Result<(), StoreError> {
+        let fill = self.inner.fills.of(group.id());
+        // A running backfill updates the count itself.
+        let Some(mut fill) = fill.try_lock().ok().filter(|_| group.votes()) else {
+            return Ok(());
+        };
+        self.count(&group, &mut fill).await
+    }
+
+    async fn fetch_for_voter(self, group: Arc<Group<MailMachine>>) -> Result<(), StoreError> {
+        let lacking = self.inner.fills.lacking(group.id(), group.replica());
+        if !group.votes() || lacking.unwrap_or(0) == 0 || self.disk_at_reserve() {
+            return Ok(());
+        }
+        let fill = self.inner.fills.of(group.id());
+        let mut fill = fill.lock().await;
+        if fill.retry.is_none_or(|due| due <= Instant::now()) {
+            self.fetch(group.id(), &mut fill).await;
+            self.inner.fills.publish(group.id(), &fill);
+        }
+        Ok(())
+    }
+
+    /// Starts a job that runs `work` for each mail replica every [`FILL_INTERVAL`].
+    fn spawn_for_each_replica<F>(
+        &self,
+        runner: &mut Runner,
+        name: &'static str,
+        work: fn(Self, Arc<Group<MailMachine>>) -> F,
+    ) where
+        F: Future<Output = Result<(), StoreError>> + Send + 'static,
+    {
+        let replicas = self.clone();
+        // One group that fails must not slow the others down.
+        runner.spawn(Schedule::new(name, FILL_INTERVAL, FILL_INTERVAL), move || {
+            let replicas = replicas.clone();
+            let began = Instant::now();
+            let groups = stream::iter(replicas.inner.groups.all()).map(move |group| {
+                let id = group.id();
+                work(replicas.clone(), group).map(move |result| (id, result))
+            });
+            let results = groups.buffer_unordered(GROUPS_MAX).collect::<Vec<_>>();
+            results.map(move |results| {
+                let mut failures = GroupFailures::default();
+                for (id, result) in results {
+                    failures.note(id, result);
+                }
+                failures.into_round(FILL_INTERVAL.saturating_sub(began.elapsed()))
+            })
+        });
     }
 }

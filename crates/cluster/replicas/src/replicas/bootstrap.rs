@@ -6,40 +6,57 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::GroupId;
 use tokio::time::Instant;
 
 use super::any_group::AnyGroup;
 use super::{GroupReplicas, Replicas};
+use crate::rounds::GroupFailures;
 
 /// How long a replica waits for each replica ahead of it in the bootstrap order.
 const TURN: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const SCHEDULE: Schedule =
+    Schedule::new("group_bootstrap", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
 
-impl Replicas {
-    /// Initializes new groups that no other replica has initialized in time. Never returns; cancel-safe.
-    pub(crate) async fn bootstrap_without_founders(&self) {
-        let mut blank_since: BTreeMap<GroupId, Instant> = BTreeMap::new();
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let placement = self.placement();
-            for (id, placed) in &placement.groups {
-                let Some((group, turns)) = self.blank_replica(*id, placed) else {
-                    blank_since.remove(id);
-                    continue;
-                };
-                if blank_since.entry(*id).or_insert_with(Instant::now).elapsed() < TURN * turns {
-                    continue;
-                }
-                match group.begin(placed.replicas.clone()).await {
-                    Ok(true) => tracing::info!(group = id.0, "bootstrapped the group without its founder"),
-                    Ok(false) => {}
-                    Err(error) => {
-                        tracing::warn!(group = id.0, %error, "failed to bootstrap the group; retrying")
-                    }
-                }
+struct Bootstrap {
+    replicas: Replicas,
+    blank_since: BTreeMap<GroupId, Instant>,
+}
+
+#[async_trait]
+impl Job for Bootstrap {
+    async fn round(&mut self) -> Round {
+        let placement = self.replicas.placement();
+        let mut failures = GroupFailures::default();
+        for (id, placed) in &placement.groups {
+            let Some((group, turns)) = self.replicas.blank_replica(*id, placed) else {
+                self.blank_since.remove(id);
+                continue;
+            };
+            if self.blank_since.entry(*id).or_insert_with(Instant::now).elapsed() < TURN * turns {
+                continue;
+            }
+            match group.begin(placed.replicas.clone()).await {
+                Ok(true) => tracing::info!(group = id.0, "bootstrapped the group without its founder"),
+                Ok(false) => {}
+                Err(error) => failures.add(*id, error),
             }
         }
+        failures.into_round(POLL_INTERVAL)
+    }
+}
+
+impl Replicas {
+    /// Starts the job that initializes the new groups which no other replica has initialized in time.
+    pub(crate) fn spawn_bootstrap(&self, runner: &mut Runner) {
+        let job = Bootstrap {
+            replicas: self.clone(),
+            blank_since: BTreeMap::new(),
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     /// Returns the local replica of a new group if it has neither a log nor a vote, and its position in the bootstrap

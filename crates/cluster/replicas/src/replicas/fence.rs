@@ -244,14 +244,16 @@ impl Replicas {
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] on a fenced node, and those of a read barrier.
-    pub async fn confirm_history(&self, id: GroupId) -> Result<(), StoreError> {
-        match self.is_history_in_doubt() {
-            true => {
-                self.compare_history(id).await?;
-                self.await_other_groups(id).await
+    pub fn confirm_history(&self, id: GroupId) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            match self.is_history_in_doubt() {
+                true => {
+                    self.compare_history(id).await?;
+                    self.await_other_groups(id).await
+                }
+                false => Ok(()),
             }
-            false => Ok(()),
-        }
+        })
     }
 
     fn await_other_groups(&self, id: GroupId) -> BoxFuture<'_, Result<(), StoreError>> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
+use futures::future::BoxFuture;
 use mailstore::{GroupId, Takeover};
 use topology::{Command, FeatureLevel, NodeState, Rejection, Topology};
 
@@ -80,32 +81,34 @@ impl Replicas {
     ///
     /// # Errors
     /// When a local replica is not the leader, or the disk fails.
-    pub async fn force_single_voter(&self, takeover: Takeover) -> Result<(), StartError> {
-        let this = self.placement().this;
-        let is_lost = |topology: &Topology| {
-            let node = topology.nodes.get(&this);
-            node.is_some_and(|node| node.state == NodeState::Lost)
-        };
-        let persisted = self.inner.known.get().filter(|known| is_lost(known));
-        let forced = self.commit_forced(&Command::ForceSingleNode(this)).await;
-        let mut topology = match (forced, persisted) {
-            // `reinstate` was interrupted, so group 0 is behind the persisted topology.
-            (Ok(forced), Some(persisted)) if persisted.epoch >= forced.epoch => (*persisted).clone(),
-            (Err(StartError::Refused(Rejection::NotFounded)), Some(persisted)) => (*persisted).clone(),
-            (forced, _) => forced?,
-        };
-        if is_lost(&topology) {
+    pub fn force_single_voter(&self, takeover: Takeover) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let this = self.placement().this;
+            let is_lost = |topology: &Topology| {
+                let node = topology.nodes.get(&this);
+                node.is_some_and(|node| node.state == NodeState::Lost)
+            };
+            let persisted = self.inner.known.get().filter(|known| is_lost(known));
+            let forced = self.commit_forced(&Command::ForceSingleNode(this)).await;
+            let mut topology = match (forced, persisted) {
+                // `reinstate` was interrupted, so group 0 is behind the persisted topology.
+                (Ok(forced), Some(persisted)) if persisted.epoch >= forced.epoch => (*persisted).clone(),
+                (Err(StartError::Refused(Rejection::NotFounded)), Some(persisted)) => (*persisted).clone(),
+                (forced, _) => forced?,
+            };
+            if is_lost(&topology) {
+                self.persist_topology(&topology).await?;
+                topology = self.reinstate(topology, this).await?;
+            }
+            if topology.feature_level >= FeatureLevel::IDENTITIES {
+                self.inner.formats.raise(topology.feature_level);
+                topology = self.commit_forced(&Command::TakeOver(takeover)).await?;
+            }
             self.persist_topology(&topology).await?;
-            topology = self.reinstate(topology, this).await?;
-        }
-        if topology.feature_level >= FeatureLevel::IDENTITIES {
-            self.inner.formats.raise(topology.feature_level);
-            topology = self.commit_forced(&Command::TakeOver(takeover)).await?;
-        }
-        self.persist_topology(&topology).await?;
-        self.inner.known.learn(topology.clone());
-        self.adopt(Placement::of(&topology, this)).await?;
-        self.keep_recovered_tails().await.map(drop)
+            self.inner.known.learn(topology.clone());
+            self.adopt(Placement::of(&topology, this)).await?;
+            self.keep_recovered_tails().await.map(drop)
+        })
     }
 
     /// Creates empty groups up to `last` in a recovered node. The lost history had them, and in the backup only a newer state of a group
@@ -113,35 +116,41 @@ impl Replicas {
     ///
     /// # Errors
     /// As [`force_single_voter`](Self::force_single_voter).
-    pub async fn create_lost_groups(&self, last: GroupId, takeover: Takeover) -> Result<(), StartError> {
-        let (this, known) = (self.placement().this, &self.inner.known);
-        while let Some(group) = known
-            .get()
-            .and_then(|known| known.next_group())
-            .filter(|next| *next <= last)
-        {
-            self.commit_forced(&Command::SetNodeState(this, NodeState::Active))
-                .await?;
-            let created = self
-                .commit_forced(&Command::CreateGroup { group, on: this })
-                .await?;
-            self.adopt(Placement::of(&created, this)).await?;
-            let running = self.inner.groups.get(group).map_err(failed)?;
-            let mut watch = running.watch();
-            let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
-            elected.await.map(drop).map_err(failed)?;
-            self.inner.groups.stop(group).await.map_err(failed)?;
-            self.inner
-                .groups
-                .force_single_voter(running.replica(), takeover.0)
-                .await
-                .map_err(failed)?;
-            let initialized = self.commit_forced(&Command::MarkGroupInitialized(group)).await?;
-            self.persist_topology(&initialized).await?;
-            self.adopt(Placement::of(&initialized, this)).await?;
-            known.learn(initialized);
-        }
-        Ok(())
+    pub fn create_lost_groups(
+        &self,
+        last: GroupId,
+        takeover: Takeover,
+    ) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let (this, known) = (self.placement().this, &self.inner.known);
+            while let Some(group) = known
+                .get()
+                .and_then(|known| known.next_group())
+                .filter(|next| *next <= last)
+            {
+                self.commit_forced(&Command::SetNodeState(this, NodeState::Active))
+                    .await?;
+                let created = self
+                    .commit_forced(&Command::CreateGroup { group, on: this })
+                    .await?;
+                self.adopt(Placement::of(&created, this)).await?;
+                let running = self.inner.groups.get(group).map_err(failed)?;
+                let mut watch = running.watch();
+                let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
+                elected.await.map(drop).map_err(failed)?;
+                self.inner.groups.stop(group).await.map_err(failed)?;
+                self.inner
+                    .groups
+                    .force_single_voter(running.replica(), takeover.0)
+                    .await
+                    .map_err(failed)?;
+                let initialized = self.commit_forced(&Command::MarkGroupInitialized(group)).await?;
+                self.persist_topology(&initialized).await?;
+                self.adopt(Placement::of(&initialized, this)).await?;
+                known.learn(initialized);
+            }
+            Ok(())
+        })
     }
 
     /// Makes this node a member again after it was declared lost.

@@ -11,6 +11,7 @@ use rpc::{GroupControl, GroupView};
 
 use super::Replicas;
 use super::report::within;
+use crate::rounds::{NEW_VOTER_BEHIND, QUORUM_BEHIND};
 
 /// Replicas of one group, and their nodes.
 pub(crate) type Members = BTreeMap<ReplicaId, NodeId>;
@@ -68,9 +69,7 @@ impl Replicas {
                 return Ok(());
             }
         }
-        Err(StoreError::unavailable(
-            "no quorum of the voters has caught up yet",
-        ))
+        Err(StoreError::unavailable(QUORUM_BEHIND))
     }
 
     /// Fails if a replica lacks entries up to `upto`, or blobs that they reference.
@@ -89,13 +88,13 @@ impl Replicas {
         if progress.replica == replica.0 && progress.is_complete(upto) {
             return Ok(());
         }
-        tracing::info!(
+        tracing::debug!(
             group = id.0,
             replica = replica.0,
             upto,
             ?progress,
             "replica has not caught up; a change of its group may have to wait"
         );
-        Err(StoreError::unavailable("the new voter has not caught up yet"))
+        Err(StoreError::unavailable(NEW_VOTER_BEHIND))
     }
 }

@@ -69,16 +69,21 @@ impl From<SavedTail> for LogTail {
     }
 }
 
+/// The ends of logs, by the takeover that has abandoned them and their group.
+type LogTails = BTreeMap<(Takeover, GroupId), LogTail>;
+
 impl Replicas {
     /// Returns the tails that this node has kept.
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn log_tails(&self) -> Result<BTreeMap<(Takeover, GroupId), LogTail>, StartError> {
-        let tails = self.read_tails().await?.tails.into_iter();
-        Ok(tails
-            .map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into()))
-            .collect())
+    pub fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, StartError>> {
+        Box::pin(async move {
+            let tails = self.read_tails().await?.tails.into_iter();
+            Ok(tails
+                .map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into()))
+                .collect())
+        })
     }
 
     /// Records that the current takeover has discarded mail in these groups.
@@ -190,53 +195,61 @@ impl Replicas {
     ///
     /// # Errors
     /// As [`force_single_voter`](Self::force_single_voter).
-    pub async fn finish_recovery(&self, is_forced: bool, catches_up: bool) -> Result<(), StartError> {
-        // This adds the groups that the recovery has created.
-        let takeover = self.keep_recovered_tails().await?;
-        if self
-            .inner
-            .known
-            .get()
-            .is_some_and(|known| known.feature_level >= FeatureLevel::REMEDIES)
-        {
-            let fork = Fork::Uncompared(self.placement().this);
-            let forks = self.mail_groups_here().into_iter().map(|group| (group, fork));
-            let step = if catches_up {
-                BackupStep::Abandon(takeover, forks.collect())
-            } else {
-                BackupStep::Finish(takeover)
-            };
-            self.commit_recovered(step).await?;
+    pub fn finish_recovery(
+        &self,
+        is_forced: bool,
+        catches_up: bool,
+    ) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            // This adds the groups that the recovery has created.
+            let takeover = self.keep_recovered_tails().await?;
             if self
                 .inner
                 .known
                 .get()
-                .is_some_and(|known| known.feature_level >= FeatureLevel::RECOVERY)
+                .is_some_and(|known| known.feature_level >= FeatureLevel::REMEDIES)
             {
-                self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable))
-                    .await?;
+                let fork = Fork::Uncompared(self.placement().this);
+                let forks = self.mail_groups_here().into_iter().map(|group| (group, fork));
+                let step = if catches_up {
+                    BackupStep::Abandon(takeover, forks.collect())
+                } else {
+                    BackupStep::Finish(takeover)
+                };
+                self.commit_recovered(step).await?;
+                if self
+                    .inner
+                    .known
+                    .get()
+                    .is_some_and(|known| known.feature_level >= FeatureLevel::RECOVERY)
+                {
+                    self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable))
+                        .await?;
+                }
+                if !is_forced {
+                    self.commit_recovered(BackupStep::MarkUnforced).await?;
+                }
             }
-            if !is_forced {
-                self.commit_recovered(BackupStep::MarkUnforced).await?;
-            }
-        }
-        let saved = Saved {
-            first_attempt: None,
-            ..self.read_tails().await?
-        };
-        self.write_tails(saved).await?;
-        self.record_contradiction(None).await
+            let saved = Saved {
+                first_attempt: None,
+                ..self.read_tails().await?
+            };
+            self.write_tails(saved).await?;
+            self.record_contradiction(None).await
+        })
     }
 
     /// Commits a step in a recovered node, whose next start then knows it before it serves.
     ///
     /// # Errors
     /// As [`force_single_voter`](Self::force_single_voter).
-    pub async fn commit_recovered(&self, step: BackupStep) -> Result<(), StartError> {
-        let topology = self.commit_forced(&Command::Backup(step)).await?;
-        self.persist_topology(&topology).await?;
-        self.inner.known.learn(topology);
-        Ok(())
+    pub fn commit_recovered(&self, step: BackupStep) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let topology = self.commit_forced(&Command::Backup(step)).await?;
+            self.persist_topology(&topology).await?;
+            self.inner.known.learn(topology);
+            Ok(())
+        })
     }
 
     /// Keeps the last `count` entries of groups that this node leads, unless an earlier call has.

@@ -7,6 +7,7 @@ use consensus::{
     CallCost, LeaderHint, LogPosition, MailEntries, MailMachine, Role, Subject as SubjectName, account_of,
     mail_subject, subject_of,
 };
+use jobs::JobHealth;
 use mailstore::address::AddressRecord;
 use mailstore::command::{Entry, Subject};
 use mailstore::domain::DomainId;
@@ -79,6 +80,10 @@ fn query_if_owned(
 impl Replication for Replicas {
     fn groups(&self) -> Vec<GroupId> {
         self.inner.groups.all().iter().map(|group| group.id()).collect()
+    }
+
+    fn jobs(&self) -> &JobHealth {
+        &self.inner.jobs
     }
 
     fn leads(&self, group: GroupId) -> bool {

@@ -10,12 +10,13 @@ use consensus::{Group, MailMachine, StableRows, account_of};
 use mailstore::{AccountId, BlobId, StoreError};
 
 use super::Replicas;
+use crate::rounds::REPLICA_BEHIND;
 
 /// Attempts at a read that overlaps a change of snapshot.
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn catching_up() -> StoreError {
-    StoreError::unavailable("the replica is catching up")
+    StoreError::unavailable(REPLICA_BEHIND)
 }
 
 impl Replicas {

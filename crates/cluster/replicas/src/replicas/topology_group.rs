@@ -77,18 +77,18 @@ impl Replicas {
     ///
     /// # Errors
     /// Also that of `check`.
-    pub(crate) async fn change_topology_if(
+    pub(crate) async fn change_topology_if<E: From<StoreError>>(
         &self,
         command: &Command,
-        check: &(dyn Fn(&Topology) -> Result<(), StoreError> + Sync),
-    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        check: &(dyn Fn(&Topology) -> Result<(), E> + Sync),
+    ) -> Result<Result<CommandApplied, Rejection>, E> {
         let _exclusive = self.inner.proposing.write().await;
         let (group, failed) = (self.topology_group()?, |error| self.store_error(&error));
         let term = group.write_barrier().await.map_err(failed)?;
         if let Some(topology) = group.directory().await.map_err(failed)? {
             check(&topology)?;
         }
-        self.propose_to_topology(&group, Some(term), command).await
+        Ok(self.propose_to_topology(&group, Some(term), command).await?)
     }
 
     async fn propose_to_topology(
@@ -199,11 +199,13 @@ impl Replicas {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn persist_topology(&self, topology: &Topology) -> Result<(), StartError> {
-        self.write_file(FILE, codec::encode_topology(topology).into())
-            .await?;
-        self.inner.formats.raise(topology.feature_level);
-        Ok(())
+    pub fn persist_topology<'a>(&'a self, topology: &'a Topology) -> BoxFuture<'a, Result<(), StartError>> {
+        Box::pin(async move {
+            self.write_file(FILE, codec::encode_topology(topology).into())
+                .await?;
+            self.inner.formats.raise(topology.feature_level);
+            Ok(())
+        })
     }
 
     /// Starts the topology replica. The caller must prevent concurrent shard rebuilds.

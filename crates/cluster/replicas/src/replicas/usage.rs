@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use consensus::account_of;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::{GroupId, Slot, StoreError};
 use mailstore_engine::read;
 use rpc::{LayoutReport, SlotUsage, UsageReport};
 use tokio::time::Instant;
+use topology::Epoch;
 use topology::{DiskUsage, Topology};
 
 use super::Replicas;
+use crate::rounds::GroupFailures;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A group is measured at least this often.
@@ -85,6 +89,43 @@ impl Measurement {
     }
 }
 
+const SCHEDULE: Schedule =
+    Schedule::new("group_sizes", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
+
+struct Measuring {
+    replicas: Replicas,
+    group_bytes_max: u64,
+    /// The number of each group's slots, and the epoch in which they were counted.
+    slot_counts: BTreeMap<GroupId, usize>,
+    counted_in: Option<Epoch>,
+}
+
+#[async_trait]
+impl Job for Measuring {
+    async fn round(&mut self) -> Round {
+        let replicas = &self.replicas;
+        let Some(topology) = replicas.inner.known.get().filter(|known| known.records_layout()) else {
+            return Ok(POLL_INTERVAL);
+        };
+        if self.counted_in.replace(topology.epoch) != Some(topology.epoch) {
+            self.slot_counts = topology.slots.counts();
+            replicas.follow_splits(&topology);
+        }
+        replicas.follow_bodies(&self.slot_counts);
+        let mut failures = GroupFailures::default();
+        for group in replicas.inner.groups.all() {
+            let id = group.id();
+            if !group.leads() || (self.group_bytes_max == 0 && !topology.is_splitting(id)) {
+                replicas.inner.usage.lock().measurements.remove(&id);
+            } else {
+                let slot_count = self.slot_counts.get(&id).copied().unwrap_or(0);
+                failures.note(id, replicas.measure(&topology, id, slot_count).await);
+            }
+        }
+        failures.into_round(POLL_INTERVAL)
+    }
+}
+
 impl Replicas {
     /// Returns what this node's bodies take of its disk.
     #[must_use]
@@ -123,34 +164,17 @@ impl Replicas {
         saved_upto.extend(index.map(|index| (group, index)));
     }
 
-    /// Keeps the measurements current. Reads only local rows, so it wakes no quiesced group. Never returns; cancel-safe.
-    pub(crate) async fn watch_usage(&self, rebalances: bool, group_bytes_max: u64) {
+    /// Starts the job that keeps the measurements current. It reads only local rows, so it wakes no quiesced group.
+    pub(crate) fn spawn_measuring(&self, runner: &mut Runner, rebalances: bool, group_bytes_max: u64) {
         self.inner.usage.lock().rebalances = rebalances;
         self.inner.usage.lock().group_bytes_max = group_bytes_max;
-        let mut counted_in = None;
-        let mut slot_counts = BTreeMap::new();
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let Some(topology) = self.inner.known.get().filter(|known| known.records_layout()) else {
-                continue;
-            };
-            if counted_in.replace(topology.epoch) != Some(topology.epoch) {
-                slot_counts = topology.slots.counts();
-                self.follow_splits(&topology);
-            }
-            self.follow_bodies(&slot_counts);
-            for group in self.inner.groups.all() {
-                let id = group.id();
-                if !group.leads() || (group_bytes_max == 0 && !topology.is_splitting(id)) {
-                    self.inner.usage.lock().measurements.remove(&id);
-                } else if let Err(error) = self
-                    .measure(&topology, id, slot_counts.get(&id).copied().unwrap_or(0))
-                    .await
-                {
-                    tracing::debug!(group = id.0, %error, "failed to measure the slots of a group; will retry");
-                }
-            }
-        }
+        let job = Measuring {
+            replicas: self.clone(),
+            group_bytes_max,
+            counted_in: None,
+            slot_counts: BTreeMap::new(),
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     pub(super) fn layout_report(&self) -> LayoutReport {

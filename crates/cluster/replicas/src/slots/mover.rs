@@ -8,6 +8,7 @@ use consensus::ReplicaId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
+use jobs::RoundError;
 use mailstore::command::Subject;
 use mailstore::slots::{MoveId, SlotCommand, SlotState, SlotStep};
 use mailstore::{GroupId, StoreError, Takeover};
@@ -19,6 +20,7 @@ use topology::MoveOutcome;
 
 use super::second_site::COPY_TIMEOUT;
 use crate::replicas::{BARRIER_TIMEOUT, Replicas, voters_of};
+use crate::rounds::{GroupFailures, WaitReasons, awaited_replica};
 
 /// The source is frozen after a pass that copied at most this many subjects.
 const LAST_PASS_SUBJECTS: u64 = 32;
@@ -88,33 +90,43 @@ pub trait SlotLedger: Send + Sync {
 pub struct SlotMover<L> {
     replicas: Replicas,
     ledger: L,
+    /// By the source of each move.
+    waits: WaitReasons,
 }
 
 impl<L: SlotLedger> SlotMover<L> {
     /// Returns a mover that uses the peers of these replicas.
     #[must_use]
     pub fn new(replicas: Replicas, ledger: L) -> Self {
-        Self { replicas, ledger }
+        Self {
+            replicas,
+            ledger,
+            waits: WaitReasons::of("slot move"),
+        }
     }
 
     /// Advances every runnable move for a bounded time. A failure of one does not stop the others.
     ///
     /// # Errors
-    /// When the ledger is unavailable.
-    pub fn round(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+    /// When the ledger is unavailable, or a step has failed.
+    pub fn round(&self) -> BoxFuture<'_, Result<(), RoundError>> {
         Box::pin(async move {
-            let moves = self.ledger.moves().await?;
-            let steps = stream::iter(runnable_moves(moves)).for_each_concurrent(
-                CONCURRENT_MOVES_MAX,
-                |recorded| async move {
-                    if let Err(error) = self.step(&recorded).await {
-                        let moving = recorded.slots.moving.0;
-                        tracing::info!(moving, %error, "slot move step failed; retrying");
-                    }
-                },
-            );
-            steps.await;
-            Ok(())
+            let moves = runnable_moves(self.ledger.moves().await?);
+            self.waits
+                .retain(|from| moves.iter().any(|recorded| recorded.slots.from == from));
+            let steps = stream::iter(moves).map(|recorded| async move {
+                let error = self.step(&recorded).await.err()?;
+                self.waits.set(recorded.slots.from, &error.to_string());
+                Some((recorded.slots.from, error))
+            });
+            let failed: Vec<_> = steps.buffer_unordered(CONCURRENT_MOVES_MAX).collect().await;
+            let mut failures = GroupFailures::default();
+            for (from, error) in failed.into_iter().flatten() {
+                if awaited_replica(&error).is_none() {
+                    failures.add(from, error);
+                }
+            }
+            failures.into_result()
         })
     }
 
@@ -190,19 +202,42 @@ impl<L: SlotLedger> SlotMover<L> {
 
     /// Copies while the source keeps serving, and returns whether little is left.
     async fn copy_ahead(&self, slots: &SlotMove) -> Result<bool, StoreError> {
-        if !self.replicas.may_step(slots).await {
+        if !self.may_step(slots).await {
             return Ok(false);
         }
         self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from })
             .await?;
         let copied = self.copy_once(slots, false).await?;
         let complete = self.quorum_with_blobs(slots, copied.upto).await?.is_some();
-        let is_little_left = copied.remaining == 0 && copied.copied <= LAST_PASS_SUBJECTS && complete;
-        Ok(is_little_left
-            && self
-                .replicas
-                .standbys_have_copy(slots, copied.upto, COPY_TIMEOUT)
-                .await)
+        // A pass that has not reached every subject makes progress, and does not wait.
+        if copied.remaining > 0 {
+            return Ok(false);
+        }
+        let reason = if !complete {
+            "no quorum of the target has all bodies yet"
+        } else if copied.copied > LAST_PASS_SUBJECTS {
+            "too many of its accounts have changed during the last pass"
+        } else if !self
+            .replicas
+            .standbys_have_copy(slots, copied.upto, COPY_TIMEOUT)
+            .await
+        {
+            "the second site does not have all bodies yet"
+        } else {
+            return Ok(true);
+        };
+        self.waits.set(slots.from, reason);
+        Ok(false)
+    }
+
+    /// Returns whether the second site has all steps so far.
+    async fn may_step(&self, slots: &SlotMove) -> bool {
+        let may_step = self.replicas.may_step(slots).await;
+        if !may_step {
+            self.waits
+                .set(slots.from, "the second site has not confirmed its last step");
+        }
+        may_step
     }
 
     /// Freezes the source, copies the final changes and commits. From here on the source may only be thawed by aborting
@@ -279,14 +314,15 @@ impl<L: SlotLedger> SlotMover<L> {
 
     /// Deletes the leftover rows in the group that does not own the slots, then closes the move.
     async fn close(&self, slots: &SlotMove, left: GroupId) -> Result<(), StoreError> {
-        if !self.replicas.may_step(slots).await {
+        if !self.may_step(slots).await {
             return Ok(());
         }
         let cleared = self.replicas.at_slot_leader(left, |leader| async move {
             leader.clear_slots(left, slots.slots.clone()).await
         });
-        if cleared.await? && self.replicas.may_step(slots).await {
+        if cleared.await? && self.may_step(slots).await {
             self.ledger.close(slots.moving).await?;
+            self.waits.retain(|from| from != slots.from);
         }
         Ok(())
     }

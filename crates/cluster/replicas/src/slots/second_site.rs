@@ -19,7 +19,6 @@ impl Replicas {
     pub(super) async fn may_step(&self, slots: &SlotMove) -> bool {
         let has_steps = self.standbys_have_steps(slots).await;
         if !has_steps {
-            tracing::debug!(moving = slots.moving.0, "a slot move waits for the second site");
             sleep(BARRIER_TIMEOUT / 2).await;
         }
         has_steps

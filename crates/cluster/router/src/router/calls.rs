@@ -7,11 +7,12 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::{AccountId, GroupId, Reply, StoreError};
 
-use super::{Router, Routes};
+use super::Router;
+use super::leader_search::LeaderSearch;
 use crate::destination::Destination;
-use crate::group_gate::{GroupGate, Place, Subscription};
+use crate::group_gate::Subscription;
 use crate::lanes::Work;
-use crate::retry::{Attempts, group_unavailable, is_no_response};
+use crate::retry::Attempts;
 
 /// Per-node timeout of a request that is sent to all nodes.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -203,136 +204,23 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let destination = destination.into();
-        let mut uncertain = false;
-        'rounds: loop {
-            let group = self.group_at(destination);
-            let gate = self.inner.gates.of(group);
-            let place = self.take_place(&gate, attempts).await?;
-            let mut candidates = self.candidates(group);
-            let (mut asked, mut failures) = (Vec::new(), Vec::new());
-            while let Some(name) = candidates.pop() {
-                asked.push(name.clone());
-                let Some((node, limiter)) = self.node(&name).zip(self.limiter(&name)) else {
-                    continue;
-                };
-                name_destination(&name, group);
-                let admitted = limiter.admit(attempts, || self.inner.links.to(&name)).await;
-                let mut admitted = admitted.map_err(|error| final_error(error, uncertain))?;
-                let result = tokio::select! {
-                    biased;
-                    result = call(node) => result,
-                    () = admitted.expired(attempts) => Err(StoreError::OutcomeUnknown),
-                };
-                admitted.finish(result.as_ref().err());
-                self.note_response(&name, result.as_ref().err());
-                match result {
-                    Ok(result) => {
-                        self.remember(group, name);
-                        gate.mark_up();
-                        return Ok(result);
-                    }
-                    Err(StoreError::NotLeader { hint }) => {
-                        // The leader may be on a node that has just joined the group.
-                        let untried_leader = hint.as_ref().filter(|leader| !asked.contains(leader));
-                        candidates.extend(untried_leader.cloned());
-                        self.follow(group, &name, hint, &mut candidates);
-                    }
-                    Err(error) if self.redirect(destination, &error) => continue 'rounds,
-                    Err(error @ StoreError::Overloaded) if attempts.login_step.is_some() => {
-                        return Err(error);
-                    }
-                    Err(error) if error.is_retryable() => {
-                        tracing::debug!(group = group.0, node = %name, %error, "call failed; retrying");
-                        uncertain |= may_have_taken_effect(&error);
-                        self.forget(group, &name);
-                        failures.push((name, error));
-                    }
-                    Err(error) => {
-                        gate.mark_up();
-                        return Err(final_error(error, uncertain));
-                    }
-                }
-            }
-            let cause = group_unavailable(group, &failures);
-            let is_down = failures.iter().all(|(_, error)| shows_outage(error, attempts));
-            if is_down {
-                gate.mark_down(cause.clone());
-            }
-            drop(place);
-            // Its restore takes longer than any caller waits.
-            if self.routes().layout.lost.contains(&group) {
-                return Err(final_error(cause, uncertain));
-            }
-            let paused = self.await_turn(&gate, attempts).await;
-            paused.map_err(|_| final_error(cause, uncertain))?;
-        }
-    }
-
-    /// Waits until a subscription may make a round. Other calls need no place.
-    async fn take_place(&self, gate: &GroupGate, attempts: &Attempts) -> Result<Option<Place>, StoreError> {
-        let Some(kind) = attempts.subscription else {
-            return Ok(None);
-        };
-        let entered = Box::pin(gate.enter(kind, attempts.deadline(), || self.jitter()));
-        entered.await.map(Some)
-    }
-
-    /// Backs off after a failed round. While the group is down, a call skips the rounds that another has just made.
-    async fn await_turn(&self, gate: &GroupGate, attempts: &mut Attempts) -> Result<(), StoreError> {
+        // This is compiled for each call, so all that does not depend on the call's types is in `LeaderSearch`.
+        let mut search = LeaderSearch::new(self, attempts, destination.into());
         loop {
-            let shortest_pause = attempts.backoff() / 2;
-            attempts.pause(self.jitter()).await?;
-            if attempts.subscription.is_some() || gate.take_turn(shortest_pause) {
-                return Ok(());
+            let (node, mut request) = search.next_request().await?;
+            let result = tokio::select! {
+                biased;
+                result = call(node) => result,
+                () = search.expired(&mut request) => Err(StoreError::OutcomeUnknown),
+            };
+            match result {
+                Ok(result) => {
+                    search.succeeded(request);
+                    return Ok(result);
+                }
+                Err(error) => search.failed(request, error)?,
             }
         }
-    }
-
-    /// Updates the slot map from a `WrongGroup` error. Returns whether the map changed.
-    fn redirect(&self, destination: Destination, refusal: &StoreError) -> bool {
-        let (
-            Destination::Slot(slot),
-            StoreError::WrongGroup {
-                epoch,
-                group: Some(group),
-            },
-        ) = (destination, refusal)
-        else {
-            return false;
-        };
-        let mut routes = self.inner.routes.write();
-        let mut layout = routes.layout.clone();
-        let changed = layout.learn(slot, *group, *epoch);
-        if changed {
-            *routes = Arc::new(Routes {
-                layout,
-                nodes: routes.nodes.clone(),
-                limiters: routes.limiters.clone(),
-            });
-        }
-        changed
-    }
-}
-
-/// Returns whether a node's failure would meet every call to its group. Overload and slot moves do not, and a command can be
-/// unavailable for a reason of its own, such as an index that is being built.
-fn shows_outage(error: &StoreError, attempts: &Attempts) -> bool {
-    is_no_response(error) || (attempts.subscription.is_some() && matches!(error, StoreError::Unavailable(_)))
-}
-
-/// Returns whether a call that failed with this error may have been applied, or may still be.
-fn may_have_taken_effect(error: &StoreError) -> bool {
-    matches!(error, StoreError::OutcomeUnknown)
-}
-
-/// Returns the error to report when earlier attempts may have been applied. Only a rejection is conclusive, because it
-/// comes from the node that holds the request's deduplication record.
-fn final_error(error: StoreError, uncertain: bool) -> StoreError {
-    match error {
-        StoreError::Rejected(_) => error,
-        _ if uncertain => StoreError::OutcomeUnknown,
-        _ => error,
     }
 }
 

@@ -9,7 +9,7 @@ use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
 use observability::{Metrics, State};
 use pki::Certificates;
-use rpc::{LastBackup, Links, Members, OffloadReport, ProcessReport, ServiceReport};
+use rpc::{FailingJob, LastBackup, Links, Members, OffloadReport, ProcessReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -113,6 +113,7 @@ impl OwnReport {
             orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             queued_mail: self.node.as_ref().map(Node::queued_mail),
+            failing_jobs: self.node.as_ref().map(failing_jobs).unwrap_or_default(),
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),
             broken_links: self.broken_links(),
@@ -207,6 +208,19 @@ fn service_report(check: Check, outcome: Option<Probed>) -> Option<ServiceReport
     };
     let check = check.as_str().to_owned();
     Some(ServiceReport { check, problem })
+}
+
+fn failing_jobs(node: &Node) -> Vec<FailingJob> {
+    let statuses = node.jobs().statuses().into_iter();
+    let failing = statuses.filter(|status| status.failing_for >= jobs::FAILING_AFTER);
+    let reports = failing.filter_map(|status| {
+        Some(FailingJob {
+            name: status.name.to_owned(),
+            failing_for: status.failing_for,
+            error: status.error?.to_string(),
+        })
+    });
+    reports.collect()
 }
 
 fn offload_report(offloader: &Offloader) -> OffloadReport {

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use jobs::JobHealth;
 use observability::Metrics;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
-use replicas::{Replicas, Reporter};
+use replicas::{Replicas, Replication, Reporter};
 use router::TopologyCache;
 use rpc::RecoveryPoint;
 
@@ -116,12 +117,24 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
     gauge("facteur_splits", Replicas::splits);
     gauge("facteur_split_stall", |replicas| replicas.split_stall().as_secs());
     observe_second_site(meter, replicas);
+    observe_jobs(meter, replicas.jobs().clone());
     let replicas = replicas.clone();
     meter
         .u64_observable_gauge("facteur_replication_lag")
         .with_callback(move |observer| {
             for (peer, lag) in replicas.leader_stats().lags {
                 observer.observe(lag, &[KeyValue::new("peer", peer)]);
+            }
+        })
+        .build();
+}
+
+fn observe_jobs(meter: &Meter, jobs: JobHealth) {
+    meter
+        .u64_observable_gauge("facteur_job_failing")
+        .with_callback(move |observer| {
+            for job in jobs.statuses() {
+                observer.observe(job.failing_for.as_secs(), &[KeyValue::new("name", job.name)]);
             }
         })
         .build();

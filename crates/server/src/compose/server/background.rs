@@ -65,11 +65,7 @@ impl Server {
         let Some(storage) = &self.storage else {
             return Ok(());
         };
-        let (node, replicas, blobs) = (
-            storage.node.clone(),
-            storage.replicas.clone(),
-            storage.blobs.clone(),
-        );
+        let (node, replicas) = (storage.node.clone(), storage.replicas.clone());
         let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
         let issuer = self.clients.issuers.clone();
         let (content, scripts) = (storage.content.clone(), Arc::clone(&storage.scripts));
@@ -87,17 +83,35 @@ impl Server {
         let watched = replicas.clone();
         tasks.spawn_until_stopped(async move { watched.watch_settings().await });
         tasks.spawn(maintenance::repair_replicas(replicas, stop.clone()));
-        tasks.spawn(maintenance::watch_content(content.clone(), stop.clone()));
+        tasks.spawn(maintenance::watch_content(content, stop.clone()));
         tasks.spawn(maintenance::watch_scripts(scripts, stop.clone()));
+        tasks.spawn(async move {
+            node.maintain(router, stop).await;
+            Ok(())
+        });
+        self.maintain_blobs(reserve.content);
+        Ok(())
+    }
+
+    /// Spawns the compaction, the re-encryption and the scrub of the local blob store, if any.
+    fn maintain_blobs(&mut self, reserve_bytes: u64) {
+        let Some(storage) = &self.storage else { return };
+        let (node, blobs, content) = (&storage.node, storage.blobs.clone(), storage.content.clone());
+        let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
         let rate = options::storage::repair_rate(&self.context.settings).get();
-        tasks.spawn(blob_maintenance::compact_blobs(blobs.clone(), rate, stop.clone()));
+        tasks.spawn(blob_maintenance::compact_blobs(
+            blobs.clone(),
+            rate,
+            node.jobs().clone(),
+            stop.clone(),
+        ));
         if let Some(encryption) = self.context.data.encryption().cloned() {
             let rotation = KeyRotation {
                 encryption,
                 settings: Arc::new(self.context.settings.clone()),
                 data: self.context.data.path().to_owned(),
                 blobs: blobs.clone(),
-                reserve_bytes: reserve.content,
+                reserve_bytes,
             };
             tasks.spawn(rotation.run(stop.clone()));
         }
@@ -118,14 +132,10 @@ impl Server {
                 pace,
                 progress,
                 report,
-                stop.clone(),
+                node.jobs().clone(),
+                stop,
             ));
         }
-        tasks.spawn(async move {
-            node.maintain(router, stop).await;
-            Ok(())
-        });
-        Ok(())
     }
 
     /// Returns a router for the storage node's own use that follows the topology.

@@ -1,5 +1,6 @@
 //! The borders within which mailboxes are shared (`mailstore::sharing`).
 
+use futures::future::BoxFuture;
 use mailstore::address::Address;
 use mailstore::ports::{AclEntry, Caller};
 use mailstore::rights::{GrantChange, Grantee, Rights};
@@ -46,15 +47,17 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`Rejection::NoSuchMailbox`] if the user no longer exists, or if their group is unavailable.
-    pub async fn visitor(&self, owner: AccountId, user: AccountId) -> Result<Visitor, StoreError> {
-        if owner == user {
-            return Ok(Visitor::unrestricted(user));
-        }
-        let party = self.while_leading(owner, self.party(user)).await?;
-        Ok(Visitor {
-            account: user,
-            party: party.ok_or(Rejection::NoSuchMailbox)?,
-            rules: self.sharing_rules(),
+    pub fn visitor(&self, owner: AccountId, user: AccountId) -> BoxFuture<'_, Result<Visitor, StoreError>> {
+        Box::pin(async move {
+            if owner == user {
+                return Ok(Visitor::unrestricted(user));
+            }
+            let party = self.while_leading(owner, self.party(user)).await?;
+            Ok(Visitor {
+                account: user,
+                party: party.ok_or(Rejection::NoSuchMailbox)?,
+                rules: self.sharing_rules(),
+            })
         })
     }
 
@@ -139,22 +142,24 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`Rejection::NoSuchAccount`], or if the group of the account or of a grantee is unavailable.
-    pub async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
-        let grants = self
-            .read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?))
-            .await?;
-        let owner = self.party(account).await?.ok_or(Rejection::NoSuchAccount)?;
-        let mut entries = Vec::with_capacity(grants.len());
-        for (mailbox, grant) in grants {
-            entries.push(AclEntry {
-                is_blocked: !self.reaches(&owner, &grant.to).await?,
-                mailbox,
-                to: grant.to.address(),
-                rights: grant.rights,
-                denied: grant.denied,
-            });
-        }
-        entries.sort_by(|one, other| one.mailbox.cmp(&other.mailbox));
-        Ok(entries)
+    pub fn acl_entries(&self, account: AccountId) -> BoxFuture<'_, Result<Vec<AclEntry>, StoreError>> {
+        Box::pin(async move {
+            let grants = self
+                .read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?))
+                .await?;
+            let owner = self.party(account).await?.ok_or(Rejection::NoSuchAccount)?;
+            let mut entries = Vec::with_capacity(grants.len());
+            for (mailbox, grant) in grants {
+                entries.push(AclEntry {
+                    is_blocked: !self.reaches(&owner, &grant.to).await?,
+                    mailbox,
+                    to: grant.to.address(),
+                    rights: grant.rights,
+                    denied: grant.denied,
+                });
+            }
+            entries.sort_by(|one, other| one.mailbox.cmp(&other.mailbox));
+            Ok(entries)
+        })
     }
 }

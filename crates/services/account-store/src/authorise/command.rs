@@ -1,5 +1,6 @@
 //! Authorises the commands that sessions submit.
 
+use futures::future::BoxFuture;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand};
 use mailstore::ids::RequestId;
@@ -21,36 +22,40 @@ use crate::store::AccountStore;
 impl AccountStore {
     /// Checks that a session may make a change, and returns the permitted part of it. Flags that the actor may not
     /// change are dropped, since the command can name them alongside permitted ones.
-    pub async fn authorise_change(
-        &self,
-        caller: &Caller,
+    pub fn authorise_change<'a>(
+        &'a self,
+        caller: &'a Caller,
         request: RequestId,
         command: Command,
-    ) -> Result<Command, StoreError> {
-        let is_owner = caller.owner == caller.actor;
-        let right = match is_owner {
-            true => required_right(caller, &command),
-            false => Right::Session,
-        };
-        self.authorise(caller, right).await?;
-        if request.session != caller.session {
-            return Err(StoreError::Unauthorized);
-        }
-        if is_owner {
-            if let Command::Mailbox(MailboxCommand::Grant(change)) = &command {
-                self.check_grantee(caller, change).await?;
+    ) -> BoxFuture<'a, Result<Command, StoreError>> {
+        Box::pin(async move {
+            let is_owner = caller.owner == caller.actor;
+            let right = match is_owner {
+                true => required_right(caller, &command),
+                false => Right::Session,
+            };
+            self.authorise(caller, right).await?;
+            if request.session != caller.session {
+                return Err(StoreError::Unauthorized);
             }
-            return Ok(command);
-        }
-        match self.permitted(caller, command.clone()).await {
-            // A retry gets its original response: a user who deleted a mailbox has no rights in it any more, and may
-            // have missed the first response.
-            Err(StoreError::Rejected(refusal)) => match self.is_repeated(caller, request, &command).await? {
-                true => Ok(command),
-                false => Err(refusal.into()),
-            },
-            permitted => permitted,
-        }
+            if is_owner {
+                if let Command::Mailbox(MailboxCommand::Grant(change)) = &command {
+                    self.check_grantee(caller, change).await?;
+                }
+                return Ok(command);
+            }
+            match self.permitted(caller, command.clone()).await {
+                // A retry gets its original response: a user who deleted a mailbox has no rights in it any more, and may
+                // have missed the first response.
+                Err(StoreError::Rejected(refusal)) => {
+                    match self.is_repeated(caller, request, &command).await? {
+                        true => Ok(command),
+                        false => Err(refusal.into()),
+                    }
+                }
+                permitted => permitted,
+            }
+        })
     }
 
     /// Returns whether the request was already applied, in which case it only gets the recorded response.

@@ -1,5 +1,6 @@
 //! Rights in mailboxes (RFC 4314 §4), and the reads and uploads that they allow.
 
+use futures::future::BoxFuture;
 use mailstore::annotation::AnnotationScope;
 use mailstore::name::MailboxName;
 use mailstore::ports::Caller;
@@ -14,15 +15,17 @@ use crate::store::AccountStore;
 impl AccountStore {
     /// Like [`authorise`](Self::authorise), for one mailbox. Users other than the owner need all of the `needed`
     /// rights.
-    pub async fn authorise_in(
-        &self,
-        caller: &Caller,
-        mailbox: &MailboxRef,
+    pub fn authorise_in<'a>(
+        &'a self,
+        caller: &'a Caller,
+        mailbox: &'a MailboxRef,
         needed: Rights,
-    ) -> Result<GroupId, StoreError> {
-        let group = self.authorise(caller, Right::Session).await?;
-        self.require_rights(caller, mailbox, needed).await?;
-        Ok(group)
+    ) -> BoxFuture<'a, Result<GroupId, StoreError>> {
+        Box::pin(async move {
+            let group = self.authorise(caller, Right::Session).await?;
+            self.require_rights(caller, mailbox, needed).await?;
+            Ok(group)
+        })
     }
 
     /// Like [`authorise`](Self::authorise), for reading annotations.

@@ -14,7 +14,7 @@ const ACCOUNT_WORK: u64 = 20;
 
 /// Follows the current stage, if there is one. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Outlook(Arc<Mutex<Option<Measured>>>);
+pub struct Outlook(Arc<Mutex<Option<Measured>>>);
 
 struct Measured {
     stage: RestoreStage,
@@ -29,7 +29,7 @@ struct Measured {
 
 impl Outlook {
     /// Starts a stage with about this much work.
-    pub(super) fn begin(&self, stage: RestoreStage, accounts: u64, messages: u64) {
+    pub fn begin(&self, stage: RestoreStage, accounts: u64, messages: u64) {
         *self.0.lock() = Some(Measured {
             stage,
             began: Instant::now(),
@@ -42,7 +42,7 @@ impl Outlook {
     }
 
     /// Counts a step, and adds the outlook to it.
-    pub(crate) fn add_to(&self, mut step: RestoreProgress) -> RestoreProgress {
+    pub fn add_to(&self, mut step: RestoreProgress) -> RestoreProgress {
         if let (Some(measured), Some(address)) = (&mut *self.0.lock(), &step.address) {
             measured.count(address, &step);
             step.outlook = Some(measured.outlook());
@@ -76,32 +76,5 @@ impl Measured {
                 .and_then(|millis| u64::try_from(millis / 1000).ok())
                 .map(Duration::from_secs),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn remaining_time_counts_the_messages_of_unfinished_accounts_once() {
-        let outlook = Outlook::default();
-        let report = |messages, is_done| {
-            let step = outlook.add_to(RestoreProgress {
-                address: Address::parse("anna@example.org"),
-                messages,
-                is_done,
-                ..RestoreProgress::default()
-            });
-            step.outlook
-                .map(|seen| (seen.done, seen.total, seen.remaining.map(|time| time.as_secs())))
-        };
-        assert_eq!(report(0, false), None, "a restore of one account has no stages");
-        outlook.begin(RestoreStage::Mail, 2, 960);
-        assert_eq!(report(0, false), Some((0, 2, None)));
-        tokio::time::advance(Duration::from_secs(10)).await;
-        assert_eq!(report(100, false), Some((0, 2, Some(90))));
-        tokio::time::advance(Duration::from_secs(10)).await;
-        assert_eq!(report(480, true), Some((1, 2, Some(20))));
     }
 }

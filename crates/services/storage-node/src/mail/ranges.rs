@@ -15,9 +15,9 @@ use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
 
 /// Size of one content chunk.
-const CHUNK_BYTES: u32 = 64 * 1024;
+pub const CHUNK_BYTES: u32 = 64 * 1024;
 /// About this much is read at once: a visit to another thread costs nearly as much as reading a chunk.
-const PORTION_BYTES: u32 = 4 * CHUNK_BYTES;
+pub const PORTION_BYTES: u32 = 4 * CHUNK_BYTES;
 /// Number of portions that are read concurrently, so that the next is ready when the last has been sent.
 const CONCURRENT_PORTIONS: usize = 2;
 
@@ -31,11 +31,11 @@ pub(super) struct MailboxScope {
 
 /// The unread part of a content range, with its message.
 #[derive(Clone, Copy)]
-struct LocatedRange {
-    index: u32,
+pub struct LocatedRange {
+    pub index: u32,
     /// `None` if the message no longer exists.
-    message: Option<TicketMessage>,
-    range: ContentRange,
+    pub message: Option<TicketMessage>,
+    pub range: ContentRange,
 }
 
 /// How a request is served.
@@ -219,7 +219,7 @@ fn read_all(
 }
 
 /// Splits ranges into portions: part of a large range, or several small ones.
-struct Portions(VecDeque<LocatedRange>);
+pub struct Portions(pub VecDeque<LocatedRange>);
 
 impl Iterator for Portions {
     type Item = Vec<Part>;
@@ -243,12 +243,12 @@ impl Iterator for Portions {
 
 /// A piece of a range, at most one chunk long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Part {
-    index: u32,
-    message: Option<TicketMessage>,
-    offset: u32,
-    length: u32,
-    last: bool,
+pub struct Part {
+    pub index: u32,
+    pub message: Option<TicketMessage>,
+    pub offset: u32,
+    pub length: u32,
+    pub last: bool,
 }
 
 impl LocatedRange {
@@ -377,60 +377,4 @@ fn read_part(
         return Ok((packed, Some(part.length)));
     }
     Ok((content.read(group, message.blob, part.offset, part.length)?, None))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn located(index: u32, size: Option<u32>, (offset, length): (u32, u32)) -> LocatedRange {
-        let uid = Uid::MIN;
-        let blob = BlobId([0; 32]);
-        LocatedRange {
-            index,
-            message: size.map(|size| TicketMessage { uid, blob, size }),
-            range: ContentRange { uid, offset, length },
-        }
-    }
-
-    fn check(ranges: &[LocatedRange], expected: &[&[(u32, u32, u32, bool)]]) {
-        let portions = Portions(ranges.iter().copied().collect());
-        let as_tuple = |part: Part| (part.index, part.offset, part.length, part.last);
-        let portions: Vec<Vec<_>> = portions
-            .map(|portion| portion.into_iter().map(as_tuple).collect())
-            .collect();
-        assert_eq!(portions, expected);
-    }
-
-    #[test]
-    fn large_ranges_are_split_and_small_ones_coalesced() {
-        const CHUNK: u32 = CHUNK_BYTES;
-        let all = (0, u32::MAX);
-        check(&[], &[]);
-        let whole_chunks = [0, 1, 2, 3].map(|number| (0, number * CHUNK, CHUNK, false));
-        check(
-            &[
-                located(0, Some(PORTION_BYTES + 5), all),
-                located(1, Some(7), all),
-                located(2, None, all),
-                located(3, Some(CHUNK), (1, 9)),
-            ],
-            &[
-                &whole_chunks,
-                &[
-                    (0, PORTION_BYTES, 5, true),
-                    (1, 0, 7, true),
-                    (2, 0, 0, true),
-                    (3, 1, 9, true),
-                ],
-            ],
-        );
-        check(
-            &[located(0, Some(2 * CHUNK), (CHUNK - 3, u32::MAX))],
-            &[&[(0, CHUNK - 3, 3, false), (0, CHUNK, CHUNK, true)]],
-        );
-        // A range past the end, and one that ends on a chunk boundary, each have exactly one last part.
-        check(&[located(0, Some(3), (4, 9))], &[&[(0, 4, 0, true)]]);
-        check(&[located(0, Some(CHUNK), all)], &[&[(0, 0, CHUNK, true)]]);
-    }
 }

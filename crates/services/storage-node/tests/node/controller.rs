@@ -1,14 +1,16 @@
 //! Slot moves recorded in the topology: they survive controller failover and are transparent to clients.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::NodeId;
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, GroupId};
+use parking_lot::Mutex;
 use replicas::{Controller, ControllerOptions, FixedLayout, NodeAddress, Replication, TOPOLOGY};
 use rpc::GroupControl;
-use simulation::{RunningNode, Session, World, WorldOptions};
+use simulation::{History, NodeLog, RunningNode, Session, World, WorldOptions};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use topology::{ChangeReason, ClusterId, Command, CommandApplied, Rejection, Topology};
@@ -282,6 +284,65 @@ async fn group_survives_losing_a_dead_voters_replacement_during_its_promotion() 
         .await;
         assert_eq!(cluster.voters(group).await, [1, 2, 4]);
     }
+}
+
+/// Returns the seconds for which the controller's job has been failing, and its last error.
+fn replica_changes(cluster: &Cluster) -> (u64, Option<String>) {
+    let mut running = cluster.running().map(|(_, running)| &running.replicas);
+    let controller = running.find(|replicas| replicas.leads_topology());
+    let mut jobs = controller.expect("a controller").jobs().statuses().into_iter();
+    let job = jobs.find(|job| job.name == "replica_changes").expect("the job");
+    (
+        job.failing_for.as_secs(),
+        job.error.map(|error| error.to_string()),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_that_keeps_failing_is_reported_and_its_reason_logged_once() {
+    let history = Arc::new(Mutex::new(History::new()));
+    let _logging = tracing::subscriber::set_default(NodeLog(Arc::clone(&history)));
+    let group = GroupId(1);
+    let groups = [(TOPOLOGY, [1, 4, 5]), (group, [1, 2, 3]), (GroupId(2), [1, 4, 5])];
+    let mut cluster = Cluster::placed(3, 5, groups).await;
+    let founded = until("the group is bootstrapped", async || {
+        let founded = cluster.settled().await.groups.remove(&group);
+        founded.filter(|group| group.founder.is_none())
+    });
+    let begin = Command::BeginChange {
+        group,
+        add_on: None,
+        remove: founded.await.on(NodeId(3)),
+        reason: ChangeReason::Order,
+    };
+    cluster.lose("node-2").await;
+    cluster.lose("node-3").await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(replica_changes(&cluster), (0, None));
+
+    cluster.submit(&begin).await.expect("started");
+    tokio::time::sleep(Duration::from_secs(90)).await;
+    let (seconds, error) = replica_changes(&cluster);
+    assert!(seconds >= 80, "{seconds}");
+    assert_eq!(
+        error.as_deref(),
+        Some("group 1: storage is not available: the group has no leader")
+    );
+
+    cluster.world.boot("node-2").await.expect("the node boots");
+    until("the change ends", async || {
+        let is_over = cluster.settled().await.groups[&group].change.is_none();
+        (is_over && replica_changes(&cluster) == (0, None)).then_some(())
+    })
+    .await;
+    let (lines, _) = std::mem::replace(&mut *history.lock(), History::new()).into_parts();
+    let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
+    let waits = "a replica change waits group=1 reason=\"storage is not available: the group has no leader";
+    assert_eq!(
+        [count(waits), count("replica change ended group=1")],
+        [1, 1],
+        "{lines:#?}"
+    );
 }
 
 /// One group cannot add a replica because it has lost quorum, which its leader does not know yet.

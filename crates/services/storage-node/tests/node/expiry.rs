@@ -25,10 +25,10 @@ async fn trash_is_expunged_after_retention_period() {
     tokio::time::advance(4 * day).await;
     append("Trash").await;
     let node = &world.first_running().node;
-    assert_eq!(node.expire_messages().await, 0);
+    assert_eq!(node.expire_messages().await, Ok(0));
     tokio::time::advance(4 * day).await;
-    assert_eq!(node.expire_messages().await, 1);
-    assert_eq!(node.expire_messages().await, 0);
+    assert_eq!(node.expire_messages().await, Ok(1));
+    assert_eq!(node.expire_messages().await, Ok(0));
     let session = world.session(DEMO, PASSWORD).await.expect("a login");
     assert_eq!(uids_in(&session, "INBOX").await, [1]);
     assert_eq!(uids_in(&session, "Trash").await, [2]);
@@ -51,12 +51,12 @@ async fn nothing_expires_for_an_hour_after_a_boot_with_a_large_gap() {
         clock.set_clock_forward(30 * day);
         clock.reboot_clock();
         let node = &world.first_running().node;
-        assert_eq!(node.expire_messages().await, 0);
+        assert_eq!(node.expire_messages().await, Ok(0));
         if is_corrected {
             clock.set_clock_right();
         }
         clock.synchronise_alone();
         tokio::time::advance(day / 24).await;
-        assert_eq!(node.expire_messages().await, u64::from(!is_corrected));
+        assert_eq!(node.expire_messages().await, Ok(u64::from(!is_corrected)));
     }
 }

@@ -31,6 +31,7 @@ mod help_desk;
 mod hosting;
 mod imapsieve;
 mod imports;
+mod internals;
 mod jmap;
 mod listings;
 mod login;

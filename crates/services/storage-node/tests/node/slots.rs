@@ -26,7 +26,8 @@ async fn write_while_moving(stage: &mut SlotFixture, node: u64) -> usize {
     let mover = SlotMover::new(replicas, ledger.clone());
     let moving = async {
         while ledger.stage().is_some() {
-            mover.round().await.expect("the ledger answers");
+            // The next round repeats a step that fails.
+            drop(mover.round().await);
             tokio::time::sleep(PAUSE).await;
         }
     };

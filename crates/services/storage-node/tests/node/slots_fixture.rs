@@ -329,7 +329,8 @@ impl SlotFixture {
     pub(crate) async fn round(&self, node: u64) {
         if let Some(replicas) = self.replicas(node) {
             let mover = SlotMover::new(replicas, self.ledger.clone());
-            mover.round().await.expect("the ledger answers");
+            // The next round repeats a step that fails.
+            drop(mover.round().await);
         }
     }
 

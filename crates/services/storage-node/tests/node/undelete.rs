@@ -133,7 +133,7 @@ async fn deleted_mail_is_removed_on_expiry_or_purge() {
     let node = &world.first_running().node;
     // The most recently deleted message has not expired yet.
     tokio::time::advance(14 * DAY - HOUR).await;
-    node.expire_messages().await;
+    node.expire_messages().await.expect("a scan");
     assert_eq!(subjects(&world, DeletedQuery::default()).await, ["letter"]);
     let admin = world.router();
     assert_eq!(admin.deleted_purge(&by_address(DEMO)).await, Ok(1));

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use mailstore::BlobId;
 
 /// Identifies a message by a header field, independently of its UID.
-pub(crate) type Token = String;
+pub type Token = String;
 
 /// A UID with its mailbox and UIDVALIDITY.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct MessageLocation {
-    pub(crate) mailbox: &'static str,
-    pub(crate) uid_validity: u32,
-    pub(crate) uid: u32,
+pub struct MessageLocation {
+    pub mailbox: &'static str,
+    pub uid_validity: u32,
+    pub uid: u32,
 }
 
 /// One message that was sent.
@@ -28,7 +28,7 @@ struct Sent {
 
 /// What is known of one account.
 #[derive(Default)]
-pub(crate) struct MailFacts {
+pub struct MailFacts {
     sent: BTreeMap<Token, Sent>,
     named: BTreeMap<MessageLocation, Token>,
     uid_validity: BTreeMap<&'static str, u32>,
@@ -38,7 +38,7 @@ pub(crate) struct MailFacts {
 
 impl MailFacts {
     /// Records that a message is being appended and may exist from now on.
-    pub(crate) fn sending(&mut self, token: &str, bytes: &[u8]) {
+    pub fn sending(&mut self, token: &str, bytes: &[u8]) {
         let sent = Sent {
             content: BlobId::of(bytes),
             least: 0,
@@ -59,7 +59,7 @@ impl MailFacts {
     ///
     /// # Errors
     /// Fails if its UID already identified another message.
-    pub(crate) fn acknowledged(&mut self, token: &str, location: MessageLocation) -> Result<(), String> {
+    pub fn acknowledged(&mut self, token: &str, location: MessageLocation) -> Result<(), String> {
         if let Some(sent) = self.sent.get_mut(token) {
             sent.least += 1;
         }
@@ -69,7 +69,7 @@ impl MailFacts {
     }
 
     /// Records that these messages may be copied from now on.
-    pub(crate) fn copying(&mut self, locations: &[MessageLocation]) {
+    pub fn copying(&mut self, locations: &[MessageLocation]) {
         for token in self.tokens(locations) {
             if let Some(sent) = self.sent.get_mut(&token) {
                 sent.most += 1;
@@ -78,14 +78,14 @@ impl MailFacts {
     }
 
     /// Records that these messages were not copied.
-    pub(crate) fn not_copied(&mut self, locations: &[MessageLocation]) {
+    pub fn not_copied(&mut self, locations: &[MessageLocation]) {
         for token in self.tokens(locations) {
             self.refused(&token);
         }
     }
 
     /// Records that these messages may be expunged from now on.
-    pub(crate) fn may_be_removed(&mut self, locations: &[MessageLocation]) {
+    pub fn may_be_removed(&mut self, locations: &[MessageLocation]) {
         for token in self.tokens(locations) {
             if let Some(sent) = self.sent.get_mut(&token) {
                 sent.may_be_gone = true;
@@ -109,7 +109,7 @@ impl MailFacts {
     ///
     /// # Errors
     /// Fails if the UID already identified another message (RFC 9051 §2.3.1.1).
-    pub(crate) fn observed(&mut self, location: MessageLocation, token: &str) -> Result<(), String> {
+    pub fn observed(&mut self, location: MessageLocation, token: &str) -> Result<(), String> {
         let known = self
             .named
             .entry(location.clone())
@@ -126,7 +126,7 @@ impl MailFacts {
     ///
     /// # Errors
     /// Fails if it differs from what was sent.
-    pub(crate) fn content(&self, token: &str, bytes: &[u8]) -> Result<(), String> {
+    pub fn content(&self, token: &str, bytes: &[u8]) -> Result<(), String> {
         let Some(sent) = self.sent.get(token) else {
             return Err(format!("{token} was never sent"));
         };
@@ -143,7 +143,7 @@ impl MailFacts {
     ///
     /// # Errors
     /// Fails if it changed (docs/internals/invariants.md, 5).
-    pub(crate) fn uid_validity(&mut self, mailbox: &'static str, validity: u32) -> Result<(), String> {
+    pub fn uid_validity(&mut self, mailbox: &'static str, validity: u32) -> Result<(), String> {
         let known = *self.uid_validity.entry(mailbox).or_insert(validity);
         match known == validity {
             true => Ok(()),
@@ -159,7 +159,7 @@ impl MailFacts {
     }
 
     /// Compares the final copy counts with the expected ones and returns the discrepancies.
-    pub(crate) fn compare(&self, there: &BTreeMap<Token, usize>) -> Vec<String> {
+    pub fn compare(&self, there: &BTreeMap<Token, usize>) -> Vec<String> {
         let wrong = self.sent.iter().filter_map(|(token, sent)| {
             let found = there.get(token).copied().unwrap_or_default();
             let least = if sent.may_be_gone { 0 } else { sent.least };
@@ -170,50 +170,5 @@ impl MailFacts {
         wrong
             .chain(strange.map(|token| format!("{token} was never sent")))
             .collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn location(uid: u32) -> MessageLocation {
-        MessageLocation {
-            mailbox: "INBOX",
-            uid_validity: 1,
-            uid,
-        }
-    }
-
-    fn found(token: &str, copies: usize) -> BTreeMap<Token, usize> {
-        [(token.to_owned(), copies)].into()
-    }
-
-    #[test]
-    fn acknowledged_message_exists_once_and_unanswered_at_most_once() {
-        let mut facts = MailFacts::default();
-        facts.sending("a", b"a");
-        assert_eq!(facts.compare(&found("a", 1)), [""; 0]);
-        assert_eq!(facts.compare(&found("a", 0)), [""; 0]);
-        assert_eq!(facts.acknowledged("a", location(1)), Ok(()));
-        assert_eq!(facts.compare(&found("a", 0)).len(), 1);
-        assert_eq!(facts.compare(&found("a", 2)).len(), 1);
-        facts.copying(&[location(1)]);
-        assert_eq!(facts.compare(&found("a", 2)), [""; 0]);
-        facts.not_copied(&[location(1)]);
-        facts.may_be_removed(&[location(1)]);
-        assert_eq!(facts.compare(&found("a", 0)), [""; 0]);
-        assert_eq!(facts.compare(&found("b", 1)).len(), 1);
-    }
-
-    #[test]
-    fn uid_identifies_one_message() {
-        let mut facts = MailFacts::default();
-        assert_eq!(facts.observed(location(1), "a"), Ok(()));
-        assert!(facts.observed(location(1), "b").is_err());
-        facts.sending("a", b"a");
-        assert!(facts.content("a", b"b").is_err());
-        assert!(facts.uid_validity("INBOX", 1).is_ok());
-        assert!(facts.uid_validity("INBOX", 2).is_err());
     }
 }

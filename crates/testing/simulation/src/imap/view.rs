@@ -4,7 +4,7 @@ use super::wire::Response;
 
 /// The mailbox as built from a session's untagged responses.
 #[derive(Clone, Default, Debug)]
-pub(crate) struct SessionView {
+pub struct SessionView {
     /// UIDs by sequence number, where known.
     uids: Vec<Option<u32>>,
     pub(crate) uid_validity: Option<u32>,
@@ -17,7 +17,7 @@ impl SessionView {
     }
 
     /// Returns the known UIDs.
-    pub(crate) fn known(&self) -> Vec<u32> {
+    pub fn known(&self) -> Vec<u32> {
         self.uids.iter().flatten().copied().collect()
     }
 
@@ -30,7 +30,7 @@ impl SessionView {
     ///
     /// # Errors
     /// Fails if the response is not allowed.
-    pub(crate) fn apply_response(&mut self, response: &Response, command: &str) -> Result<(), String> {
+    pub fn apply_response(&mut self, response: &Response, command: &str) -> Result<(), String> {
         if let Some(validity) = response.number_after("UIDVALIDITY") {
             if command.starts_with("SELECT") {
                 self.uid_validity = Some(validity);
@@ -94,42 +94,5 @@ impl SessionView {
             true => Ok(()),
             false => Err(format!("UIDs do not ascend with sequence numbers: {known:?}")),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn apply_response(view: &mut SessionView, text: &str, command: &str) -> Result<(), String> {
-        let response = Response {
-            text: text.to_owned(),
-            ..Response::default()
-        };
-        view.apply_response(&response, command)
-    }
-
-    #[test]
-    fn inconsistent_responses_are_rejected() {
-        let mut view = SessionView::default();
-        assert_eq!(apply_response(&mut view, "* 2 EXISTS", "SELECT INBOX"), Ok(()));
-        assert_eq!(
-            apply_response(&mut view, "* 1 FETCH (UID 4)", "FETCH 1:*"),
-            Ok(())
-        );
-        assert_eq!(
-            apply_response(&mut view, "* 2 FETCH (UID 9)", "FETCH 1:*"),
-            Ok(())
-        );
-        assert!(apply_response(&mut view, "* 2 FETCH (UID 8)", "NOOP").is_err());
-        assert!(apply_response(&mut view, "* 1 EXISTS", "NOOP").is_err());
-        assert!(apply_response(&mut view, "* 1 EXPUNGE", "FETCH 1:* (UID)").is_err());
-        assert!(apply_response(&mut view, "* 1 EXPUNGE", "").is_err());
-        assert!(apply_response(&mut view, "* 3 EXPUNGE", "NOOP").is_err());
-        assert_eq!(
-            apply_response(&mut view, "* 1 EXPUNGE", "UID FETCH 1:* (UID)"),
-            Ok(())
-        );
-        assert_eq!(view.known(), [9]);
     }
 }

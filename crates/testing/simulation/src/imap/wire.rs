@@ -4,21 +4,21 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 /// One response, without its final CRLF.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Response {
+pub struct Response {
     /// Its text, with only the length markers of literals.
-    pub(crate) text: String,
+    pub text: String,
     /// Its literals.
-    pub(crate) literals: Vec<Vec<u8>>,
+    pub literals: Vec<Vec<u8>>,
 }
 
 impl Response {
     /// Returns the number that follows a word, as in `UID 7`.
-    pub(crate) fn number_after(&self, word: &str) -> Option<u32> {
+    pub fn number_after(&self, word: &str) -> Option<u32> {
         self.word_after(word)?.parse().ok()
     }
 
     /// Returns the word that follows another, up to a space or bracket.
-    pub(crate) fn word_after(&self, word: &str) -> Option<&str> {
+    pub fn word_after(&self, word: &str) -> Option<&str> {
         let mut found = self.text.match_indices(word);
         let start = found.find_map(|(at, _)| {
             let whole = at == 0 || self.text.get(..at)?.ends_with([' ', '(', '[']);
@@ -29,7 +29,7 @@ impl Response {
     }
 
     /// Returns the number and kind of an untagged response such as `* 3 EXISTS`.
-    pub(crate) fn numbered(&self) -> Option<(u32, &str)> {
+    pub fn numbered(&self) -> Option<(u32, &str)> {
         let (number, rest) = self.text.strip_prefix("* ")?.split_once(' ')?;
         Some((number.parse().ok()?, rest.split([' ', '(']).next()?))
     }
@@ -69,7 +69,7 @@ impl Wire {
 }
 
 /// Returns the first complete response in the bytes, and its length.
-fn take(bytes: &[u8]) -> Option<(Response, usize)> {
+pub fn take(bytes: &[u8]) -> Option<(Response, usize)> {
     let mut response = Response::default();
     let mut at = 0;
     loop {
@@ -89,31 +89,4 @@ fn take(bytes: &[u8]) -> Option<(Response, usize)> {
 fn announced(text: &str) -> Option<usize> {
     let (_, length) = text.strip_suffix('}')?.rsplit_once('{')?;
     length.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn responses_are_framed_with_their_literals() {
-        let bytes = b"* 3 FETCH (UID 7 BODY[] {4}\r\na\r\nb FLAGS ())\r\nA1 OK";
-        let (response, length) = take(bytes).expect("a response");
-        assert_eq!(response.text, "* 3 FETCH (UID 7 BODY[] {4} FLAGS ())");
-        assert_eq!(response.literals, [b"a\r\nb".to_vec()]);
-        assert_eq!(response.number_after("UID"), Some(7));
-        assert_eq!(response.numbered(), Some((3, "FETCH")));
-        assert_eq!(take(bytes.get(length..).expect("the rest")), None);
-        assert_eq!(take(&bytes[..30]), None);
-    }
-
-    #[test]
-    fn only_whole_words_match() {
-        let response = Response {
-            text: "* OK [UIDVALIDITY 17] UIDs valid".to_owned(),
-            ..Response::default()
-        };
-        assert_eq!(response.number_after("UIDVALIDITY"), Some(17));
-        assert_eq!(response.word_after("VALIDITY"), None);
-    }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use consensus::CallCost;
+use jobs::JobHealth;
 use mailstore::account::QuotaUsage;
 use mailstore::address::AddressRecord;
 use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, MessageCommand, Subject};
@@ -160,6 +161,10 @@ fn under_another_uid(reply: Reply) -> Reply {
 impl Replication for MutatedReplication {
     fn groups(&self) -> Vec<GroupId> {
         self.inner.groups()
+    }
+
+    fn jobs(&self) -> &JobHealth {
+        self.inner.jobs()
     }
 
     fn leads(&self, group: GroupId) -> bool {

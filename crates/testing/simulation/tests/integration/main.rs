@@ -2,6 +2,7 @@
 
 mod campaign;
 mod cluster;
+mod internals;
 mod mutations;
 mod seeds;
 mod smoke;

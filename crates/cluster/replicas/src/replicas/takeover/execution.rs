@@ -92,8 +92,8 @@ impl Replicas {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn finish_takeover(&self) -> Result<(), StartError> {
-        self.save_order(None).await
+    pub fn finish_takeover(&self) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move { self.save_order(None).await })
     }
 
     async fn force_voter(&self, replica: (GroupId, ReplicaId), term_min: u64) -> Result<(), Error> {

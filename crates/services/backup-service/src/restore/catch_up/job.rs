@@ -4,14 +4,16 @@
 //! continue it. A copy of the cluster that does not write the backup starts no pass, because it would send queued forwards again.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use backup::{ReportName, Repository};
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
+use jobs::{Job, Round, Runner, Schedule};
 use mailstore::ports::backup::RestoreProgress;
 use mailstore::{StoreError, Takeover};
-use throttle::Backoff;
 use tokio::time::{Instant, sleep};
 use topology::{BackupStep, CatchUpJob, CatchUpStep};
 
@@ -23,72 +25,90 @@ use crate::service::{BackupService, ProgressSender, STEPS_WAITING, send_progress
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Each pass reads all changed accounts from the backup, and most lasting failures need an operator.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_hours(1));
+const SCHEDULE: Schedule = Schedule::new("catch_up", Duration::from_secs(10), Duration::from_hours(1))
+    .starting_after(POLL_INTERVAL)
+    .keeping_backoff();
 /// How long a command waits for its pass to begin.
 const START_WAIT_MAX: Duration = Duration::from_secs(60);
 /// How often it lists the reports.
 const LISTING_INTERVAL: Duration = Duration::from_secs(5);
 
-impl BackupService {
-    /// Catches up with abandoned histories while this node leads group 0. Returns only if backups are disabled.
-    pub fn keep_catching_up(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let Ok(agent) = self.backups.agent() else { return };
-            let mut known = agent.replicas.topology_cache().follow();
-            drop(
-                known
-                    .wait_for(|known| known.as_ref().is_some_and(|known| known.backup.job.is_enabled()))
-                    .await,
-            );
-            loop {
-                let deposed = async {
-                    while agent.replicas.leads_topology() {
-                        sleep(POLL_INTERVAL).await;
-                    }
-                };
-                // The next leader resumes a pass that is dropped here.
-                tokio::select! {
-                    biased;
-                    () = deposed => sleep(POLL_INTERVAL).await,
-                    () = self.run_passes(agent) => {}
-                }
-            }
-        })
-    }
+/// Catches up with abandoned histories while this node leads group 0.
+struct CatchUp {
+    service: BackupService,
+    agent: Arc<BackupAgent>,
+    /// The takeover up to which the discarded histories are closed.
+    closed: Takeover,
+}
 
-    async fn run_passes(&self, agent: &BackupAgent) {
-        let mut failures = 0;
-        let mut retry_at = Instant::now();
-        let mut closed = Takeover::default();
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let Some(known) = agent.replicas.topology_cache().get() else {
-                continue;
-            };
-            let state = &known.backup;
-            let is_open =
-                !state.forks.is_empty() && state.is_compared() && known.sites.reconciliation.is_done();
-            let may_start = self.backups.is_writer() && Instant::now() >= retry_at;
-            let outcome = if state.job.requested > state.job.ended
-                || (may_start && (is_open || state.job.begun > state.job.ended))
-            {
-                self.run_numbered_pass(agent, state.job.begun + 1).await
-            } else if may_start && closed != state.settled {
-                agent
-                    .close_discarded_forks()
-                    .await
-                    .map(|()| closed = state.settled)
-                    .map_err(store_error)
-            } else {
-                continue;
-            };
-            if let Err(error) = outcome {
-                let pause = BACKOFF.pause(failures);
-                tracing::warn!(%error, ?pause, "failed to catch up with the backup; will retry");
-                retry_at = Instant::now() + pause;
-                failures += 1;
+#[async_trait]
+impl Job for CatchUp {
+    async fn round(&mut self) -> Round {
+        let agent = Arc::clone(&self.agent);
+        // The next leader resumes a pass that is dropped here.
+        tokio::select! {
+            biased;
+            () = until_deposed(&agent) => self.closed = Takeover::default(),
+            outcome = self.run_due_pass() => {
+                outcome.inspect_err(|error| tracing::warn!(%error, "failed to catch up with the backup; will retry"))?;
             }
         }
+        Ok(POLL_INTERVAL)
+    }
+
+    /// An operator's request does not wait for the backoff, and a deposed leader has no failure to report.
+    async fn woken(&mut self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let job = job(&self.agent);
+            if job.requested > job.ended || !self.agent.replicas.leads_topology() {
+                return;
+            }
+        }
+    }
+}
+
+impl CatchUp {
+    async fn run_due_pass(&mut self) -> Result<(), StoreError> {
+        let known = self.agent.replicas.topology_cache().get();
+        let Some(known) = known.filter(|known| known.backup.job.is_enabled()) else {
+            return Ok(());
+        };
+        let state = &known.backup;
+        let is_open = !state.forks.is_empty() && state.is_compared() && known.sites.reconciliation.is_done();
+        let may_start = self.service.backups.is_writer();
+        if state.job.requested > state.job.ended
+            || (may_start && (is_open || state.job.begun > state.job.ended))
+        {
+            self.service
+                .run_numbered_pass(&self.agent, state.job.begun + 1)
+                .await?;
+        } else if may_start && self.closed != state.settled {
+            self.agent.close_discarded_forks().await.map_err(store_error)?;
+            self.closed = state.settled;
+        }
+        Ok(())
+    }
+}
+
+async fn until_deposed(agent: &BackupAgent) {
+    while agent.replicas.leads_topology() {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl BackupService {
+    /// Starts the job that catches up with abandoned histories, if backups are enabled.
+    pub fn spawn_catch_up(self, runner: &mut Runner) {
+        let Ok(agent) = self.backups.agent().cloned() else {
+            return;
+        };
+        let job = CatchUp {
+            service: self,
+            agent,
+            closed: Takeover::default(),
+        };
+        runner.spawn(SCHEDULE, job);
     }
 
     async fn run_numbered_pass(&self, agent: &BackupAgent, pass: u64) -> Result<(), StoreError> {

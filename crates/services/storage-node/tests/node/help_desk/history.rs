@@ -228,7 +228,13 @@ async fn is_erased_after_its_retention_or_when_switched_off() {
         restart(&mut office, retention).await;
         assert_eq!(history(&office.router).await.is_err(), retention.is_zero());
         tokio::time::advance(HOUR * 26).await;
-        office.world.first_running().node.expire_messages().await;
+        office
+            .world
+            .first_running()
+            .node
+            .expire_messages()
+            .await
+            .expect("a scan");
         restart(&mut office, HOUR * 1000).await;
         assert_eq!(history(&office.router).await.expect("a history").items, []);
     }

@@ -1,0 +1,254 @@
+//! Decides which node a call asks next, and when it gives up.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use mailstore::ports::StorageNode;
+use mailstore::{GroupId, StoreError};
+
+use super::{Router, Routes, name_destination};
+use crate::destination::Destination;
+use crate::group_gate::{GroupGate, Place};
+use crate::request_limiter::Admitted;
+use crate::retry::{Attempts, group_unavailable, is_no_response};
+
+/// One call's search for the leader of its group.
+pub(super) struct LeaderSearch<'a> {
+    router: &'a Router,
+    attempts: &'a mut Attempts,
+    destination: Destination,
+    /// Whether an earlier request may have taken effect.
+    is_uncertain: bool,
+    /// The round in progress, except while its request is in flight.
+    round: Option<Round>,
+}
+
+/// One pass over the replicas of a group.
+struct Round {
+    group: GroupId,
+    gate: GroupGate,
+    place: Option<Place>,
+    /// The next node to ask comes last.
+    candidates: Vec<String>,
+    asked: Vec<String>,
+    failures: Vec<(String, StoreError)>,
+}
+
+/// A request in flight, with its permit.
+pub(super) struct Request {
+    node: String,
+    admitted: Admitted,
+    round: Round,
+}
+
+/// The node to ask, and the request that it has admitted.
+type Admission = (Arc<dyn StorageNode>, Request);
+
+impl<'a> LeaderSearch<'a> {
+    pub(super) fn new(router: &'a Router, attempts: &'a mut Attempts, destination: Destination) -> Self {
+        Self {
+            router,
+            attempts,
+            destination,
+            is_uncertain: false,
+            round: None,
+        }
+    }
+
+    /// Returns the next node to ask, after a pause if a whole round has failed.
+    ///
+    /// # Errors
+    /// Why no leader has served the call in time.
+    pub(super) fn next_request(&mut self) -> BoxFuture<'_, Result<Admission, StoreError>> {
+        Box::pin(async move {
+            let router = self.router;
+            loop {
+                let mut round = match self.round.take() {
+                    Some(round) => round,
+                    None => self.begin_round().await?,
+                };
+                while let Some(name) = round.candidates.pop() {
+                    round.asked.push(name.clone());
+                    let Some((node, limiter)) = router.node(&name).zip(router.limiter(&name)) else {
+                        continue;
+                    };
+                    name_destination(&name, round.group);
+                    let admitted = limiter
+                        .admit(self.attempts, || router.inner.links.to(&name))
+                        .await;
+                    let request = Request {
+                        admitted: admitted.map_err(|error| final_error(error, self.is_uncertain))?,
+                        node: name,
+                        round,
+                    };
+                    return Ok((node, request));
+                }
+                self.end_round(round).await?;
+            }
+        })
+    }
+
+    /// Completes when a request has waited too long for its response.
+    pub(super) fn expired<'b>(&'b self, request: &'b mut Request) -> BoxFuture<'b, ()> {
+        Box::pin(request.admitted.expired(self.attempts))
+    }
+
+    /// Records the leader that has served the call.
+    pub(super) fn succeeded(
+        &self,
+        Request {
+            node,
+            admitted,
+            round,
+        }: Request,
+    ) {
+        admitted.finish(None);
+        self.router.note_response(&node, None);
+        self.router.remember(round.group, node);
+        round.gate.mark_up(round.group);
+    }
+
+    /// Records the failure of a request.
+    ///
+    /// # Errors
+    /// The error of the call, if it must not be retried.
+    pub(super) fn failed(&mut self, request: Request, error: StoreError) -> Result<(), StoreError> {
+        let Request {
+            node,
+            admitted,
+            mut round,
+        } = request;
+        let group = round.group;
+        admitted.finish(Some(&error));
+        self.router.note_response(&node, Some(&error));
+        match error {
+            StoreError::NotLeader { hint } => {
+                // The leader may be on a node that has just joined the group.
+                let untried_leader = hint.as_ref().filter(|leader| !round.asked.contains(leader));
+                round.candidates.extend(untried_leader.cloned());
+                self.router.follow(group, &node, hint, &mut round.candidates);
+            }
+            // The next round begins at once, in the slot's new group.
+            error if self.router.redirect(self.destination, &error) => return Ok(()),
+            StoreError::Overloaded if self.attempts.login_step.is_some() => return Err(error),
+            error if error.is_retryable() => {
+                tracing::debug!(group = group.0, %node, %error, "call failed; retrying");
+                self.is_uncertain |= may_have_taken_effect(&error);
+                self.router.forget(group, &node);
+                round.failures.push((node, error));
+            }
+            error => {
+                round.gate.mark_up(group);
+                return Err(final_error(error, self.is_uncertain));
+            }
+        }
+        self.round = Some(round);
+        Ok(())
+    }
+
+    async fn begin_round(&mut self) -> Result<Round, StoreError> {
+        let group = self.router.group_at(self.destination);
+        let gate = self.router.inner.gates.of(group);
+        Ok(Round {
+            group,
+            place: self.router.take_place(&gate, self.attempts).await?,
+            gate,
+            candidates: self.router.candidates(group),
+            asked: Vec::new(),
+            failures: Vec::new(),
+        })
+    }
+
+    /// Waits for the next round, after one that has found no leader.
+    async fn end_round(&mut self, round: Round) -> Result<(), StoreError> {
+        let Round {
+            group,
+            gate,
+            place,
+            failures,
+            ..
+        } = round;
+        let cause = group_unavailable(group, &failures);
+        if failures
+            .iter()
+            .all(|(_, error)| shows_outage(error, self.attempts))
+        {
+            gate.mark_down(group, cause.clone());
+        }
+        drop(place);
+        // Its restore takes longer than any caller waits.
+        if self.router.routes().layout.lost.contains(&group) {
+            return Err(final_error(cause, self.is_uncertain));
+        }
+        let paused = self.router.await_turn(&gate, self.attempts).await;
+        paused.map_err(|_| final_error(cause, self.is_uncertain))
+    }
+}
+
+impl Router {
+    /// Waits until a subscription may make a round. Other calls need no place.
+    async fn take_place(&self, gate: &GroupGate, attempts: &Attempts) -> Result<Option<Place>, StoreError> {
+        let Some(kind) = attempts.subscription else {
+            return Ok(None);
+        };
+        let entered = Box::pin(gate.enter(kind, attempts.deadline(), || self.jitter()));
+        entered.await.map(Some)
+    }
+
+    /// Backs off after a failed round. While the group is down, a call skips the rounds that another has just made.
+    async fn await_turn(&self, gate: &GroupGate, attempts: &mut Attempts) -> Result<(), StoreError> {
+        loop {
+            let shortest_pause = attempts.backoff() / 2;
+            attempts.pause(self.jitter()).await?;
+            if attempts.subscription.is_some() || gate.take_turn(shortest_pause) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Updates the slot map from a `WrongGroup` error. Returns whether the map changed.
+    fn redirect(&self, destination: Destination, refusal: &StoreError) -> bool {
+        let (
+            Destination::Slot(slot),
+            StoreError::WrongGroup {
+                epoch,
+                group: Some(group),
+            },
+        ) = (destination, refusal)
+        else {
+            return false;
+        };
+        let mut routes = self.inner.routes.write();
+        let mut layout = routes.layout.clone();
+        let changed = layout.learn(slot, *group, *epoch);
+        if changed {
+            *routes = Arc::new(Routes {
+                layout,
+                nodes: routes.nodes.clone(),
+                limiters: routes.limiters.clone(),
+            });
+        }
+        changed
+    }
+}
+
+/// Returns whether a node's failure would meet every call to its group. Overload and slot moves do not, and a command can be
+/// unavailable for a reason of its own, such as an index that is being built.
+fn shows_outage(error: &StoreError, attempts: &Attempts) -> bool {
+    is_no_response(error) || (attempts.subscription.is_some() && matches!(error, StoreError::Unavailable(_)))
+}
+
+/// Returns whether a call that failed with this error may have been applied, or may still be.
+fn may_have_taken_effect(error: &StoreError) -> bool {
+    matches!(error, StoreError::OutcomeUnknown)
+}
+
+/// Returns the error to report when earlier attempts may have been applied. Only a rejection is conclusive, because it
+/// comes from the node that holds the request's deduplication record.
+fn final_error(error: StoreError, uncertain: bool) -> StoreError {
+    match error {
+        StoreError::Rejected(_) => error,
+        _ if uncertain => StoreError::OutcomeUnknown,
+        _ => error,
+    }
+}
