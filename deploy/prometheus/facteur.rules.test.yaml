@@ -432,6 +432,8 @@ tests:
     input_series:
       - series: facteur_waits_total{job="facteur", instance="s1", resource="password-hashing", outcome="shed"}
         values: 0x10 6+6x19 120x20
+      - series: facteur_waits_total{job="facteur", instance="s2", resource="disk", outcome="long"}
+        values: 0x10 20+20x19 400x20
       - series: facteur_waits_total{job="facteur", instance="p1", resource="content", outcome="timeout"}
         values: 0x10 6+6x19 120x20
       - series: facteur_waits_total{job="facteur", instance="p2", resource="storage", outcome="long"}
@@ -449,6 +451,8 @@ tests:
         eval_time: 19m
         exp_samples:
           - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="s1", resource="password-hashing"}
+            value: 1
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="s2", resource="disk"}
             value: 1
           - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="p1", resource="content"}
             value: 1

@@ -15,6 +15,19 @@ def free_above_reserve() -> str:
     return f'{free} - sum by ({PROCESS}) (facteur_disk_bytes{{$where, kind="reserve"}})'
 
 
+def mean_read_time() -> str:
+    """Returns the mean duration of each node's reads."""
+    time = rate("facteur_content_read_time_seconds_total{$where}", PROCESS)
+    return f"{time} / {rate('facteur_content_reads_total{$where}', PROCESS)}"
+
+
+def share_from_pages() -> str:
+    """Returns the share of each node's uncached summaries that were found in pages."""
+    hits = rate("facteur_summary_page_hits_total{$where}", PROCESS)
+    singles = rate('facteur_content_reads_total{$where, kind="summary"}', PROCESS)
+    return f"{hits} / ({hits} + {singles})"
+
+
 GROUPS = Row(
     "Raft leadership",
     (
@@ -196,6 +209,45 @@ SPEED = Row(
             unit=Unit.SECONDS,
             limits=(0.25, 1),
             width=24,
+        ),
+    ),
+)
+
+READS = Row(
+    "Disk reads",
+    (
+        Panel(
+            "Reads by kind",
+            "`body`: a piece of a message. `summary`: the headers and structure of one message. `page`: up to 64 "
+            "summaries. Reads that the kernel's cache serves count too.",
+            (Query(rate("facteur_content_reads_total{$where}", "kind"), "{{kind}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+            width=12,
+        ),
+        Panel(
+            "Mean read time",
+            "Of all kinds, on each node. If it rises while the reads a second stay level, the volume may be at its "
+            "IOPS limit.",
+            (Query(mean_read_time(), PROCESS_LEGEND),),
+            unit=Unit.SECONDS,
+            width=12,
+        ),
+        Panel(
+            "Summaries found in pages",
+            "The share of the summaries that were not in memory; each of the others costs a read. It drops after a "
+            "change of leader until users have opened their folders, and during `mail remove` or indexing.",
+            (Query(share_from_pages(), PROCESS_LEGEND),),
+            unit=Unit.SHARE,
+            width=12,
+        ),
+        Panel(
+            "Waits for the disk",
+            "Requests of users per minute that waited 5 seconds or more for each node's reads. UsersWaiting fires "
+            "above 15.",
+            (Query(waits('$where, resource="disk"', PROCESS), PROCESS_LEGEND),),
+            width=12,
+            runbooks=("UsersWaiting",),
         ),
     ),
 )
@@ -484,5 +536,19 @@ DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks, backups and offloading of the storage nodes.",
-    (GROUPS, SAFETY, PLACEMENT, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING, JOBS),
+    (
+        GROUPS,
+        SAFETY,
+        PLACEMENT,
+        SITES,
+        SPEED,
+        READS,
+        SEARCHES,
+        DISKS,
+        USER_SOURCES,
+        ACCOUNTS,
+        BACKUPS,
+        OFFLOADING,
+        JOBS,
+    ),
 )
