@@ -83,8 +83,11 @@ impl Authentication for Router {
     }
 
     async fn logout(&self, caller: &Caller) {
+        let mut attempts = self.attempts().without_quorum();
         let ended = self
-            .at_leader(caller.actor, |node| async move { node.end_session(caller).await })
+            .at_leader_within(&mut attempts, caller.actor, |node| async move {
+                node.end_session(caller).await
+            })
             .await;
         if let Err(error) = ended {
             tracing::debug!(%error, "failed to end session; it is unregistered when its notice stream closes");

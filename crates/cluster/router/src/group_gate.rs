@@ -95,7 +95,7 @@ impl GroupGate {
         let mut state = self.0.lock();
         let Some(outage) = state.outage.take() else { return };
         if outage.is_logged {
-            tracing::info!(group = group.0, after = ?outage.began.elapsed(), "a group is available again");
+            tracing::info!(group = group.0, after = %format_args!("{:.1?}", outage.began.elapsed()), "a group is available again");
         }
         state.dispatch();
     }

@@ -87,6 +87,8 @@ pub struct Attempts {
     pub(crate) is_delivery: bool,
     /// Set if the call waits at its group's gate.
     pub(crate) subscription: Option<Subscription>,
+    /// Whether only a leader with a quorum serves the call, so that an answer shows that its group is available.
+    pub(crate) needs_quorum: bool,
     /// Set if no person waits for the call.
     is_unattended: bool,
     /// Counts the call if its retries take long or fail.
@@ -107,6 +109,7 @@ impl Attempts {
             is_light: false,
             is_delivery: false,
             subscription: None,
+            needs_quorum: true,
             is_unattended: false,
             waits,
             is_long: false,
@@ -126,6 +129,14 @@ impl Attempts {
         Self {
             is_unattended: true,
             waits: WaitLog::default(),
+            ..self
+        }
+    }
+
+    /// Makes these the attempts of a call that any replica answers from its memory.
+    pub(crate) fn without_quorum(self) -> Self {
+        Self {
+            needs_quorum: false,
             ..self
         }
     }

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use consensus::CallCost;
 use fts::ContentKey;
 use futures::future::{BoxFuture, join_all};
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, Round, RoundError, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq, Rejection, StoreError};
 use mailstore_engine::read;
@@ -177,21 +177,21 @@ impl SearchService {
         is_spare: bool,
         stop: CancellationToken,
     ) {
-        let store = self.store.clone();
+        let (store, group) = (self.store.clone(), batch.group);
         let add = move || {
             let reader_of = |account| GroupContent::for_scan(&store, (batch.group, account));
             indexes.add(&batch, reader_of, &stop)
         };
         let _turn = self.index_turns.read().await;
-        match self
+        let added = self
             .text_pool
-            .run(move || if is_spare { at_low_priority(add) } else { add() })
-            .await
-        {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "failed to index messages; will retry"),
-            Err(error) => tracing::warn!(%error, "failed to schedule indexing; will retry"),
+            .run(move || if is_spare { at_low_priority(add) } else { add() });
+        let added = added.await.map_err(RoundError::from).and_then(|added| Ok(added?));
+        let added = added.map_err(|error| RoundError::of(format_args!("group {}", group.0), error));
+        if let Err(error) = &added {
+            tracing::warn!(%error, "failed to index messages; will retry");
         }
+        self.store.replication().jobs().record("indexing", added);
     }
 
     /// Queues all messages that are missing from a group's index.

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, FeatureLevel, NodeState, Rejection, Topology};
 
 use crate::node::Node;
+use jobs::RoundError;
 use replicas::{Placement, Replicas, Replication, StartError, check_membership};
 
 /// Delay before a retry.
@@ -68,7 +69,7 @@ impl Membership {
     /// other.
     async fn reconcile_replicas(&self) -> Result<(), StartError> {
         let mut known = self.replicas.topology_cache().follow();
-        let mut is_removed = false;
+        let (mut is_removed, mut is_failing) = (false, false);
         loop {
             let newest = known.borrow_and_update().clone();
             if let Some(topology) = &newest
@@ -81,12 +82,19 @@ impl Membership {
                     tracing::warn!(%reason, "this node is no longer a cluster member; stop it");
                 }
             }
-            if let Some(topology) = newest
-                && let Err(error) = self.adopt(&topology).await
-            {
-                tracing::error!(%error, "failed to reconcile replicas with the topology; will retry");
-                tokio::time::sleep(RETRY_DELAY).await;
-                known.mark_changed();
+            if let Some(topology) = newest {
+                let adopted = self.adopt(&topology).await.map_err(RoundError::from);
+                if let Err(error) = &adopted
+                    && !is_failing
+                {
+                    tracing::error!(%error, "failed to reconcile replicas with the topology; will retry");
+                }
+                is_failing = adopted.is_err();
+                self.replicas.jobs().record("replica_setup", adopted);
+                if is_failing {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                    known.mark_changed();
+                }
             }
             if known.changed().await.is_err() {
                 return Ok(());

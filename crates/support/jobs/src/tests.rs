@@ -42,7 +42,7 @@ impl Job for Scripted {
 fn start(schedule: Schedule, script: &'static str) -> (Runner, JobHealth, Scripted) {
     let job = Scripted {
         script,
-        began: Instant::now(),
+        began: tokio::time::Instant::now(),
         rounds: Arc::default(),
         wake: Arc::default(),
     };

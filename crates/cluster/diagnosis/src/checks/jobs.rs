@@ -6,7 +6,9 @@ use crate::verdict::Diagnosis;
 use crate::wording::span;
 
 /// The jobs that need no other node.
-const LOCAL_JOBS: [&str; 6] = [
+const LOCAL_JOBS: [&str; 8] = [
+    "replica_setup",
+    "indexing",
     "compaction",
     "thorough_compaction",
     "scrub",

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use mailstore::ids::NodeId;
 use rpc::{BackupHealth, FailingJob};
 
 use super::{after, check, third};
@@ -30,7 +29,7 @@ fn failing_job_is_named_and_only_administrators_see_its_error() {
     check(
         &diagnosis,
         &[(
-            "the background job `expiry` on node-2 has been failing for 5 minutes: group 2: account 7: overloaded",
+            "the background job `expiry` on node-2 has been failing for 5m: group 2: account 7: overloaded",
             "journalctl --unit facteur | grep -F -e expiry",
         )],
     );
@@ -56,7 +55,7 @@ fn failing_backup_is_reported_once() {
 #[test]
 fn absent_node_explains_only_the_jobs_that_may_need_it() {
     let diagnosis = after(|state, processes| {
-        state.reports.remove(&NodeId(3));
+        third(state).reachable = false;
         processes.remove(2);
         processes[0].failing_jobs = failing(&["replica_changes", "expiry", "scrub"]);
     });

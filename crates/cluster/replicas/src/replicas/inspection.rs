@@ -84,7 +84,12 @@ impl Replicas {
             .control_of(node)
             .ok_or(unreachable)?
             .replica_progress(id, upto)
-            .await?;
+            .await
+            .map_err(|error| match error {
+                // The node has not created its replica yet, and reports itself if it cannot.
+                StoreError::NotLeader { .. } => StoreError::unavailable(NEW_VOTER_BEHIND),
+                error => error,
+            })?;
         if progress.replica == replica.0 && progress.is_complete(upto) {
             return Ok(());
         }

@@ -105,7 +105,7 @@ impl<'a> LeaderSearch<'a> {
         admitted.finish(None);
         self.router.note_response(&node, None);
         self.router.remember(round.group, node);
-        round.gate.mark_up(round.group);
+        self.note_answer(&round);
     }
 
     /// Records the failure of a request.
@@ -138,12 +138,18 @@ impl<'a> LeaderSearch<'a> {
                 round.failures.push((node, error));
             }
             error => {
-                round.gate.mark_up(group);
+                self.note_answer(&round);
                 return Err(final_error(error, self.is_uncertain));
             }
         }
         self.round = Some(round);
         Ok(())
+    }
+
+    fn note_answer(&self, round: &Round) {
+        if self.attempts.needs_quorum {
+            round.gate.mark_up(round.group);
+        }
     }
 
     async fn begin_round(&mut self) -> Result<Round, StoreError> {

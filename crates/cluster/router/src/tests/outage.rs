@@ -90,6 +90,22 @@ async fn outage_costs_the_same_probes_for_any_number_of_sessions() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn logouts_do_not_end_an_outage() {
+    let storage = Storage::failing(DOWN);
+    let _sessions = storage.sessions(100);
+    for _ in 0..100 {
+        sleep(Duration::from_secs(1)).await;
+        let mut attempts = storage.router.attempts().without_quorum();
+        let logout = storage
+            .router
+            .at_leader_within(&mut attempts, GROUP, |_| async { Ok(()) });
+        assert_eq!(logout.await, Ok(()));
+    }
+    let calls = storage.calls.load(Ordering::Relaxed);
+    assert!(calls <= 440, "{calls} calls");
+}
+
+#[tokio::test(start_paused = true)]
 async fn people_return_first_and_then_registrations_in_batches() {
     let storage = Storage::failing(DOWN);
     let mut calls = storage.sessions(1_000);

@@ -330,11 +330,16 @@ async fn change_that_keeps_failing_is_reported_and_its_reason_logged_once() {
     );
 
     cluster.world.boot("node-2").await.expect("the node boots");
+    let work = spawn_tasks(cluster.world.running("node-2").expect("the node is running"));
+    cluster.work.insert("node-2".to_owned(), work);
+    // The next change waits for a replica that no task of this fixture creates, which is no failure of the controller.
     until("the change ends", async || {
-        let is_over = cluster.settled().await.groups[&group].change.is_none();
-        (is_over && replica_changes(&cluster) == (0, None)).then_some(())
+        let change = cluster.settled().await.groups.remove(&group)?.change?;
+        (change.reason != ChangeReason::Order).then_some(())
     })
     .await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(replica_changes(&cluster), (0, None));
     let (lines, _) = std::mem::replace(&mut *history.lock(), History::new()).into_parts();
     let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
     let waits = "a replica change waits group=1 reason=\"storage is not available: the group has no leader";

@@ -263,7 +263,7 @@ pub(super) const ADMISSION: Label = Label {
 
 pub(super) const RESOURCE: Label = Label {
     name: "resource",
-    values: Values::Listed(&["cpu", "memory", "storage", "content", "password-hashing"]),
+    values: Values::Listed(&["cpu", "memory", "storage", "content", "password-hashing", "disk"]),
 };
 
 pub(super) const WAIT: Label = Label {
@@ -382,6 +382,11 @@ pub(super) const DISK: Label = Label {
     values: Values::Listed(&["total", "free", "reserve"]),
 };
 
+pub(super) const CONTENT: Label = Label {
+    name: "kind",
+    values: Values::Listed(&["body", "summary", "page"]),
+};
+
 pub(super) const INDEX: Label = Label {
     name: "index",
     values: Values::Listed(&["used", "unused"]),
@@ -435,6 +440,7 @@ pub(super) const JOB: Label = Label {
         "group_sizes",
         "index_completion",
         "index_space",
+        "indexing",
         "leaders",
         "learner_backfill",
         "offload_cache_ageing",
@@ -445,6 +451,7 @@ pub(super) const JOB: Label = Label {
         "offload_room",
         "offload_runs",
         "replica_changes",
+        "replica_setup",
         "scrub",
         "slot_moves",
         "splits",
