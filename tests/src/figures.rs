@@ -10,7 +10,7 @@
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 //! [`backlog`] measures them beside busy deliveries, and [`wave`] follows idle sessions through an outage.
-//! [`writes`] measures the bytes that a delivery writes.
+//! [`writes`] measures the bytes that a delivery writes, and [`cold`] the disk operations of accounts that are not in memory.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
 //! [`filling`] measures how full unequal disks get, and [`splits`] follows a cluster that only gains machines.
 //! [`jmap`] measures JMAP on a large account.
@@ -21,6 +21,7 @@ pub mod backlog;
 pub mod capacity;
 mod cgroup;
 mod checks;
+pub mod cold;
 pub mod fairness;
 pub mod filling;
 pub mod idle;

@@ -1,4 +1,4 @@
-//! Makes the syncs of a storage node fail or hang.
+//! Makes the syncs of a storage node fail or hang, and its reads slow or hang.
 
 use std::path::PathBuf;
 
@@ -7,6 +7,7 @@ use crate::{Program, Scratch, ServerOptions};
 
 /// An `LD_PRELOAD` shim. When a trigger file exists, the next fsync of a file below the directory that it names fails,
 /// and the trigger is deleted. Such syncs wait for as long as the trigger with the suffix `-stall` exists.
+/// Two more triggers delay or stall the reads of segments.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -34,6 +35,22 @@ static int fails(int file) {
     return 0;
 }
 
+static int is_triggered(const char *suffix, int file) {
+    const char *trigger = getenv("TEST_FLUSH_TRIGGER");
+    char link[64], path[4096] = "", wanted[4096];
+    if (!trigger) return 0;
+    snprintf(wanted, sizeof wanted, "%s-%s", trigger, suffix);
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    return access(wanted, F_OK) == 0 && readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".blobs");
+}
+
+ssize_t pread64(int file, void *buffer, size_t length, off64_t offset) {
+    ssize_t (*real)(int, void *, size_t, off64_t) = (ssize_t (*)(int, void *, size_t, off64_t))dlsym(RTLD_NEXT, "pread64");
+    while (is_triggered("reads-stall", file)) usleep(20000);
+    if (is_triggered("reads-slow", file)) usleep(5000);
+    return real(file, buffer, length, offset);
+}
+
 int fsync(int file) {
     int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, "fsync");
     if (fails(file)) { errno = EIO; return -1; }
@@ -49,6 +66,17 @@ int fdatasync(int file) {
 
 /// The directories whose syncs can be stalled.
 pub const ALL_PARTS: &[&str] = &["log", "blobs", "snapshots", "tables"];
+
+/// How long the reads of a node's segments take.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reads {
+    /// As long as the disk takes.
+    Normal,
+    /// 5 ms longer.
+    Slow,
+    /// Until this is changed.
+    Stalled,
+}
 
 /// The shim, and the directory of its triggers.
 #[derive(Debug)]
@@ -98,12 +126,22 @@ impl SyncFaults {
     /// Stalls a node's syncs in these directories, and resumes those in the others.
     pub fn stall(&self, node: usize, parts: &[&str]) {
         for part in ALL_PARTS {
-            let trigger = self.trigger(node, &format!("{part}-stall"));
-            if parts.contains(part) {
-                std::fs::write(trigger, "").expect("a trigger file");
-            } else if trigger.exists() {
-                std::fs::remove_file(trigger).expect("a trigger file");
-            }
+            self.set(node, &format!("{part}-stall"), parts.contains(part));
+        }
+    }
+
+    /// Sets how long a node's reads take.
+    pub fn set_reads(&self, node: usize, reads: Reads) {
+        self.set(node, "reads-slow", reads == Reads::Slow);
+        self.set(node, "reads-stall", reads == Reads::Stalled);
+    }
+
+    fn set(&self, node: usize, name: &str, is_on: bool) {
+        let trigger = self.trigger(node, name);
+        if is_on {
+            std::fs::write(trigger, "").expect("a trigger file");
+        } else if trigger.exists() {
+            std::fs::remove_file(trigger).expect("a trigger file");
         }
     }
 

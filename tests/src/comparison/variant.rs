@@ -18,7 +18,7 @@ pub const ACCOUNTS: usize = 32;
 
 /// [`PASSWORD`] as Facteur hashes it in tests: argon2id with 64 KiB and one pass, so that the protocol is measured and
 /// not the hash.
-const PASSWORD_HASH: &str = "{ARGON2ID}$argon2id$v=19$m=64,t=1,p=1$Y29tcGFyaXNvbi1zYWx0IQ$6lNsG5BNcIR/1zoEuBsiW4JCI7NXZc7O0liSEUbdTfo";
+pub(crate) const PASSWORD_HASH: &str = "{ARGON2ID}$argon2id$v=19$m=64,t=1,p=1$Y29tcGFyaXNvbi1zYWx0IQ$6lNsG5BNcIR/1zoEuBsiW4JCI7NXZc7O0liSEUbdTfo";
 
 /// The high-performance mode that Dovecot's documentation recommends: pre-forked login processes that serve many
 /// connections each, and session processes that are reused. The other settings raise process and client limits.

@@ -1,4 +1,4 @@
-//! Limits the memory or CPU time of servers, with cgroups of version 1 or 2.
+//! Limits the memory, CPU time or disk reads of servers, with cgroups of version 1 or 2.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,6 +41,17 @@ impl Cgroup {
         Ok(created)
     }
 
+    /// Creates one that limits the reads a second from a device, which is given as `MAJOR:MINOR`.
+    pub(super) fn with_reads(device: &str, reads: u32) -> Result<Self, String> {
+        let created = Self::create("blkio", reads as usize)?;
+        let key = if created.is_version_1 { "" } else { "riops=" };
+        created.set(
+            ["blkio.throttle.read_iops_device", "io.max"],
+            format!("{device} {key}{reads}"),
+        )?;
+        Ok(created)
+    }
+
     /// Returns the file to which a PID is written to add its process.
     pub(super) fn processes(&self) -> PathBuf {
         self.directory.join("cgroup.procs")
@@ -75,9 +86,9 @@ impl Cgroup {
             .join(if self.is_version_1 { version_1 } else { version_2 })
     }
 
-    fn set(&self, names: [&str; 2], value: u64) -> Result<(), String> {
+    fn set(&self, names: [&str; 2], value: impl std::fmt::Display) -> Result<(), String> {
         let file = self.file(names);
-        fs::write(&file, value.to_string())
+        fs::write(&file, format!("{value}"))
             .map_err(|error| format!("failed to write {}: {error}", file.display()))
     }
 }

@@ -11,3 +11,4 @@ mod environment;
 mod full_disk;
 mod missing_files;
 mod power;
+mod slow_reads;

@@ -84,6 +84,8 @@ fn waits_of_users_name_the_process_and_the_resource() {
         reporting(Vec::new()).check_state(Check::Load),
         CheckState::Unknown
     );
+    let cold = reporting(vec![waits("disk", None, [0, 0, 2])]);
+    assert_eq!(cold.check_state(Check::Disks), CheckState::Problem);
     let busy = reporting(vec![
         waits("cpu", None, [1, 0, 0]),
         waits("storage", Some("node-2"), [0, 2, 3]),

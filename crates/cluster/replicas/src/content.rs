@@ -10,7 +10,7 @@ use mailstore::ports::BlobUpload;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 
-use crate::stored_content::BackgroundJob;
+use crate::stored_content::{BackgroundJob, Purpose, SummaryReader};
 
 /// Message content of the groups on this node. Reads block; uploads do not.
 #[async_trait]
@@ -113,6 +113,9 @@ pub trait Content: Send + Sync + 'static {
     /// As [`read`](Self::read).
     fn summary_for_scan(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError>;
 
+    /// Returns a reader for many summaries of a group.
+    fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader;
+
     /// Fetches a missing or corrupt blob from another replica, verifies it and stores it.
     ///
     /// # Errors
@@ -177,7 +180,8 @@ pub trait Content: Send + Sync + 'static {
     async fn adopt(&self, group: GroupId, blob: BlobId, from: GroupId) -> Result<(), StoreError>;
 
     /// Compares the stored blobs in the range of `named` with those that the group's rows reference. Deletes
-    /// unreferenced blobs not touched since `unused_since`, and reports missing ones. Blocks.
+    /// unreferenced blobs not touched since `unused_since` and the pages that name any unreferenced one, and reports missing
+    /// blobs. Blocks.
     ///
     /// # Errors
     /// Disk errors, and [`StoreError::Unavailable`] if accounts have moved into the group since the rows were read.

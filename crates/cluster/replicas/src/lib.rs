@@ -21,6 +21,7 @@ mod rounds;
 mod slots;
 mod stored_content;
 
+pub use blobstore::Summary as VersionedSummary;
 pub use content::{Content, ContentUsage, Reconciled, ReferencedBlobs};
 pub use controller::{Controller, ControllerOptions};
 pub use environment::{BlockingWork, Environment, random};
@@ -36,6 +37,7 @@ pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use rounds::GroupFailures;
 pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
 pub use stored_content::{
-    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, Followers, StoredContent, StoredContentParts,
-    body_blob_ids, decrypt_body,
+    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, Followers, PAGE_MESSAGES, PageHits, PageId,
+    Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryReader, body_blob_ids,
+    decrypt_body,
 };

@@ -7,9 +7,11 @@ mod copy;
 mod encryption;
 mod fanout;
 mod inline_blobs;
+mod pages;
 mod peers;
 mod progress;
 mod read;
+mod read_counts;
 mod receive;
 mod repair;
 mod replicated;
@@ -44,8 +46,11 @@ use crate::pool::Pool;
 pub(crate) use repair::FetchFailure;
 
 pub use encryption::{body_blob_ids, decrypt_body};
+pub use pages::{PAGE_MESSAGES, PageHits, PageId, SummaryReader};
 pub use peers::{ContentPeer, ContentPlacement, ContentPush, Followers};
 pub use progress::BackgroundJob;
+pub use read::Purpose;
+pub use read_counts::{ReadCounts, ReadKind};
 
 /// The version of the summaries that this binary writes: the format in the low byte, the parser in the high one. A
 /// summary with any other version is rebuilt when it is read, so each node serves what its own parser derives,
@@ -68,6 +73,8 @@ struct Inner {
     store: BlobStore,
     formats: Formats,
     summaries: summaries::SummaryCache,
+    pages: pages::PageQueue,
+    reads: ReadCounts,
     headers: encryption::HeaderCache,
     cache: cache::Generations,
     replicated: replicated::RecentAcks,
@@ -76,7 +83,7 @@ struct Inner {
     writers: Pool,
     /// One permit for each byte of [`arrival::KeptPieces`].
     kept_memory: Arc<Semaphore>,
-    /// Uploads to slow followers that continue after a quorum has acknowledged.
+    /// Uploads to slow followers that continue after a quorum has acknowledged, and the writer of pages.
     stragglers: TaskTracker,
     free_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
     /// Limits concurrent fetches from other replicas.
@@ -120,6 +127,8 @@ impl StoredContent {
             store: parts.store,
             formats: parts.formats,
             summaries: summaries::SummaryCache::new(parts.summary_cache_bytes),
+            pages: pages::PageQueue::default(),
+            reads: ReadCounts::default(),
             headers: encryption::HeaderCache::default(),
             cache: cache::Generations::default(),
             replicated: replicated::RecentAcks::default(),
@@ -147,6 +156,12 @@ impl StoredContent {
             self.inner.store.decode_base64();
         }
         self.inner.store.packing()
+    }
+
+    /// Returns the counts of this node's reads.
+    #[must_use]
+    pub fn read_counts(&self) -> &ReadCounts {
+        &self.inner.reads
     }
 
     /// Waits until a content write or fsync has failed. Durability is then unknown, so the process should stop and
@@ -259,15 +274,23 @@ impl Content for StoredContent {
     }
 
     fn summary(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
-        self.read_summary(group, blob, read::Purpose::Any)
+        Ok(self.read_summary(group, blob, Purpose::Any)?.bytes)
     }
 
     fn summary_for_search(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
-        self.read_summary(group, blob, read::Purpose::Search)
+        Ok(self.read_summary(group, blob, Purpose::Search)?.bytes)
     }
 
     fn summary_for_scan(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
-        Ok(self.load_summary(group, blob, read::Purpose::Any)?.bytes)
+        Ok(self.load_summary(group, blob, Purpose::Any)?.bytes)
+    }
+
+    fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader {
+        SummaryReader {
+            content: self.clone(),
+            group,
+            purpose,
+        }
     }
 
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {

@@ -3,6 +3,7 @@
 mod backups;
 mod faults;
 mod offload;
+mod reads;
 
 use std::fs;
 use std::path::Path;
@@ -42,6 +43,7 @@ pub fn observe(
         observe_groups(&meter, storage);
         faults::observe_replicas(&meter, &storage.replicas);
         observe_disk(&meter, context, storage);
+        reads::observe(&meter, &storage.content);
         storage.node.measure_searches(&meter);
         storage.node.measure_outgoing(&meter);
         storage.node.webhooks().measure(&meter);

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::offloaded::Fetched;
 use crate::pack_map::{PackMap, Place};
+use crate::scan::AtHand;
 use crate::store::AccountStore;
 
 /// Maximum number of characters shown of a sender or subject.
@@ -33,7 +34,7 @@ impl AccountStore {
         self.read_until_complete(false, owner, read).await
     }
 
-    /// Like [`with_content`](Self::with_content), but on the search pool. A lost body reads as empty, so that the rest of its mailbox can be searched.
+    /// Like [`with_content`](Self::with_content), but in the account's turn. A lost body reads as empty, so that the rest of its mailbox can be searched.
     ///
     /// # Errors
     /// As [`with_content`](Self::with_content).
@@ -57,11 +58,10 @@ impl AccountStore {
     {
         let mut tried = Attempts::default();
         loop {
-            let (mut content, call) = (GroupContent::new(self, owner), read.clone());
-            content.lost = Arc::clone(&tried.lost);
-            let work = move || (call(&content), content.missing.into_inner());
+            let (content, call) = (GroupContent::after(self, owner, &tried), read.clone());
+            let work = move || (call(&content), content.take_missing());
             let (result, missing) = match is_search {
-                true => self.search_pool().run(owner.1, work).await?,
+                true => self.body_pool().run(owner.1, work).await?,
                 false => self.content_pool().run(work).await?,
             };
             if !self.fetch_all(is_search, owner, missing, &mut tried).await? {
@@ -71,7 +71,7 @@ impl AccountStore {
     }
 
     /// Fetches the missing blobs that have not been tried. Returns whether any was fetched or found to be lost.
-    fn fetch_all<'a>(
+    pub(crate) fn fetch_all<'a>(
         &'a self,
         is_search: bool,
         owner: (GroupId, AccountId),
@@ -147,11 +147,11 @@ pub trait ContentReader {
 }
 
 /// Missing bodies. If only a summary was wanted, the blob of its pack's summaries would do instead.
-type Missing = BTreeMap<BlobId, Option<BlobId>>;
+pub(crate) type Missing = BTreeMap<BlobId, Option<BlobId>>;
 
 /// What a query has tried to fetch.
 #[derive(Default)]
-struct Attempts {
+pub(crate) struct Attempts {
     tried: BTreeMap<BlobId, Option<Fetched>>,
     lost: Arc<BTreeSet<BlobId>>,
 }
@@ -170,6 +170,8 @@ pub struct GroupContent {
     packs: OnceLock<Option<Arc<PackMap>>>,
     /// The chunks last read of a pack's summaries, with their offset. Neighbouring messages share them.
     window: Mutex<Option<(BlobId, u32, Bytes)>>,
+    /// The summaries that a [`Scan`](crate::Scan) has for its current step.
+    pub(crate) at_hand: AtHand,
 }
 
 impl GroupContent {
@@ -183,7 +185,21 @@ impl GroupContent {
             is_interactive: true,
             packs: OnceLock::new(),
             window: Mutex::default(),
+            at_hand: AtHand::default(),
         }
+    }
+
+    /// Creates a reader for which the bodies that these attempts have found lost are empty.
+    pub(crate) fn after(store: &AccountStore, owner: (GroupId, AccountId), attempts: &Attempts) -> Self {
+        Self {
+            lost: Arc::clone(&attempts.lost),
+            ..Self::new(store, owner)
+        }
+    }
+
+    /// Returns the blobs that reads have missed since the last call.
+    pub(crate) fn take_missing(&self) -> Missing {
+        std::mem::take(&mut self.missing.lock())
     }
 
     /// Creates a reader for a scan over all messages, which no client waits for. It fetches nothing.
@@ -197,6 +213,9 @@ impl GroupContent {
 
     /// Returns the summary of a blob as FETCH needs it. Every field is current, unless the body is offloaded.
     pub fn current_summary(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+        if let Some(summary) = self.at_hand.current(blob) {
+            return Ok(summary);
+        }
         self.or_offloaded(blob, self.store.content_store().summary(self.group, blob))
     }
 
@@ -273,6 +292,9 @@ impl GroupContent {
 
 impl ContentReader for GroupContent {
     fn summary(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+        if let Some(summary) = self.at_hand.any(blob) {
+            return Ok(summary);
+        }
         let content = self.store.content_store();
         let summary = match self.is_interactive {
             true => content.summary_for_search(self.group, blob),

@@ -1,14 +1,39 @@
 //! Admits long work to the content pool, so that accounts take turns and threads remain for short reads.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
+use futures::future::try_join_all;
 use mailstore::{AccountId, StoreError};
 use replicas::Pool;
 use router::AccountTurns;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
-/// Maximum number of threads for one account.
-const THREADS_PER_ACCOUNT: usize = 2;
+/// Work that can be interrupted gives up its thread after this time, and queues again.
+const TIME_SLICE: Duration = Duration::from_millis(20);
+/// The smallest share: the two threads that any account may have, and one for the others.
+const THREADS_MIN: usize = 3;
+/// The number of threads on which [`FairPool::run_each`] works.
+const WORKERS: usize = 8;
+
+/// The time for which work may keep its thread.
+pub struct TimeSlice(Instant);
+
+impl TimeSlice {
+    /// Starts one. Call it on the thread.
+    #[must_use]
+    pub fn begin() -> Self {
+        Self(Instant::now())
+    }
+
+    /// Returns whether the work should give up its thread.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        self.0.elapsed() >= TIME_SLICE
+    }
+}
 
 /// A share of the content pool for one kind of long work.
 pub struct FairPool {
@@ -18,11 +43,11 @@ pub struct FairPool {
 }
 
 impl FairPool {
-    pub(crate) fn new(pool: Pool, threads: usize) -> Self {
+    pub(crate) fn new(pool: Pool, threads: usize, threads_per_account: usize) -> Self {
         Self {
             pool,
-            turns: AccountTurns::new(THREADS_PER_ACCOUNT),
-            threads: Arc::new(Semaphore::new(threads.max(THREADS_PER_ACCOUNT + 1))),
+            turns: AccountTurns::new(threads_per_account),
+            threads: Arc::new(Semaphore::new(threads.max(THREADS_MIN))),
         }
     }
 
@@ -43,5 +68,74 @@ impl FairPool {
             work()
         };
         self.pool.run(in_turn).await
+    }
+
+    /// Runs blocking work for each item, on several threads and in time slices. Returns the results in order.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub async fn run_each<I, T, W>(
+        &self,
+        account: AccountId,
+        items: Vec<I>,
+        work: W,
+    ) -> Result<Vec<T>, StoreError>
+    where
+        I: Send + Sync + 'static,
+        T: Send + 'static,
+        W: Fn(&I) -> T + Send + Sync + 'static,
+    {
+        let (count, shared) = (items.len(), Arc::new((items, work, AtomicUsize::new(0))));
+        let worker = |_| async {
+            let mut results = Vec::new();
+            while shared.2.load(Ordering::Relaxed) < count {
+                let shared = Arc::clone(&shared);
+                let some = move || take_items(&shared.0, &shared.1, &shared.2);
+                results.append(&mut self.run(account, some).await?);
+            }
+            Ok::<_, StoreError>(results)
+        };
+        let results = try_join_all((0..WORKERS.min(count)).map(worker)).await?;
+        let mut results = Vec::from_iter(results.into_iter().flatten());
+        results.sort_unstable_by_key(|(position, _)| *position);
+        Ok(results.into_iter().map(|(_, result)| result).collect())
+    }
+}
+
+/// Works on the next items for one time slice, and returns their positions and results.
+fn take_items<I, T>(items: &[I], work: &impl Fn(&I) -> T, next: &AtomicUsize) -> Vec<(usize, T)> {
+    let (slice, mut results) = (TimeSlice::begin(), Vec::new());
+    loop {
+        let position = next.fetch_add(1, Ordering::Relaxed);
+        let Some(item) = items.get(position) else {
+            return results;
+        };
+        results.push((position, work(item)));
+        if slice.is_over() {
+            return results;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use replicas::BlockingWork;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn items_are_worked_on_concurrently_and_returned_in_order() {
+        let pool = FairPool::new(Pool::new(BlockingWork::Threads, 32, 0), 12, 16);
+        let all_workers = Barrier::new(WORKERS);
+        let double = move |item: &usize| {
+            all_workers.wait();
+            2 * item
+        };
+        let doubled = pool
+            .run_each(AccountId([1; 16]), (0..3 * WORKERS).collect(), double)
+            .await;
+        assert_eq!(doubled, Ok((0..3 * WORKERS).map(|item| 2 * item).collect()));
     }
 }

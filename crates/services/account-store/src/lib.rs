@@ -1,7 +1,7 @@
 //! The core of a storage node: reads, changes and authorises access to the accounts of the groups that it leads.
 //!
-//! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `staging.rs`, `offloaded.rs`) and proposals
-//! (`propose.rs`). `authorise.rs` and its children are the only code that decides access. The store also holds the soft
+//! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `scan.rs`, `staging.rs`, `offloaded.rs`) and
+//! proposals (`propose.rs`). `authorise.rs` and its children are the only code that decides access. The store also holds the soft
 //! state that goes with these: tokens, sessions, watchers and the budgets of accounts.
 //!
 //! The crate deliberately knows none of the services that stand on it (search, delivery, authentication and backups),
@@ -27,6 +27,7 @@ mod propose;
 mod read;
 mod refusals;
 mod revocation;
+mod scan;
 mod sending;
 mod sessions;
 mod staging;
@@ -41,12 +42,13 @@ pub use authorise::{Right, SharingOptions, Standing, names_script};
 pub use budgets::{AccountLimit, BudgetOptions, ScriptWork};
 pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;
-pub use fair_pool::FairPool;
+pub use fair_pool::{FairPool, TimeSlice};
 pub use losses::{Finding, Losses};
 pub use mail_log::MailEvent;
 pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
 pub use propose::Proposal;
+pub use scan::{FEW_MESSAGES, Listed, Scan, ScanKind, in_whole_pages};
 pub use sessions::{Entitlement, Master, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;

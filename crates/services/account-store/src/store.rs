@@ -9,6 +9,7 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use parking_lot::{Mutex, RwLock};
 use replicas::{Content, Environment, Pool, Replication};
+use throttle::WaitLog;
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
@@ -24,6 +25,11 @@ use crate::sending::Senders;
 use crate::sessions::SessionRegistry;
 use crate::tokens::Tokens;
 use crate::watch::WatchHub;
+
+/// The threads of one account for work that needs a CPU.
+const COMPUTING_THREADS: usize = 2;
+/// Its threads for work that waits for the disk: those of two reads of a folder.
+const READING_THREADS: usize = 16;
 
 /// The components of an [`AccountStore`].
 pub struct StoreParts {
@@ -58,6 +64,9 @@ struct Inner {
     content: Arc<dyn Content>,
     content_pool: Pool,
     search_pool: FairPool,
+    body_pool: FairPool,
+    disk_pool: FairPool,
+    disk_waits: WaitLog,
     script_pool: FairPool,
     slots: RwLock<Arc<SlotMap>>,
     watchers: Arc<WatchHub>,
@@ -97,9 +106,19 @@ impl AccountStore {
             options.content_readers_waiting,
         );
         let tallies = PendingTallies::new(options.budgets.tallies_bytes, parts.environment.steady_now());
+        let share = |eighths: usize, per_account| {
+            FairPool::new(
+                content_pool.clone(),
+                options.content_readers * eighths / 8,
+                per_account,
+            )
+        };
         let inner = Inner {
-            search_pool: FairPool::new(content_pool.clone(), options.content_readers / 2),
-            script_pool: FairPool::new(content_pool.clone(), options.content_readers / 4),
+            search_pool: share(2, COMPUTING_THREADS),
+            body_pool: share(2, COMPUTING_THREADS),
+            disk_pool: share(3, READING_THREADS),
+            disk_waits: WaitLog::default(),
+            script_pool: share(2, COMPUTING_THREADS),
             content_pool,
             tokens: Tokens::new(parts.keys, parts.signer, Arc::new(move || clock.uptime())),
             environment: parts.environment,
@@ -200,9 +219,24 @@ impl AccountStore {
         &self.inner.content_pool
     }
 
-    /// Returns the share of the content pool for searches.
+    /// Returns the share of the content pool for searching and sorting what is in memory.
     pub fn search_pool(&self) -> &FairPool {
         &self.inner.search_pool
+    }
+
+    /// Returns the share of the content pool for searching and measuring bodies.
+    pub(crate) fn body_pool(&self) -> &FairPool {
+        &self.inner.body_pool
+    }
+
+    /// Returns the share of the content pool for reading many summaries or bodies.
+    pub fn disk_pool(&self) -> &FairPool {
+        &self.inner.disk_pool
+    }
+
+    /// Returns the requests that have waited long for those reads.
+    pub fn disk_waits(&self) -> &WaitLog {
+        &self.inner.disk_waits
     }
 
     /// Returns the share of the content pool for scripts, which is separate so that searches do not delay deliveries.

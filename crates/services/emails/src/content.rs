@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{ContentReader, GroupContent};
+use account_store::{ContentReader, GroupContent, Listed, ScanKind};
 use bytes::Bytes;
 use lru::LruCache;
 use mail_message::email::BodyPart;
@@ -20,8 +21,6 @@ use parking_lot::Mutex;
 use crate::service::EmailService;
 use crate::view::Unstamped;
 
-/// Number of summaries that are read in one turn on the pool.
-const BATCH_SUMMARIES: usize = 250;
 /// Size of one read of a body.
 const PIECE_BYTES: u32 = 256 * 1024;
 /// The sizes of this many messages are kept, unless one has more parts than that.
@@ -46,59 +45,65 @@ impl EmailService {
         account: AccountId,
         emails: Vec<(EmailId, Unstamped)>,
     ) -> Result<HashMap<EmailId, Stamp>, StoreError> {
-        let blobs = Vec::from_iter(emails.iter().map(|(id, email)| (*id, email.blob)));
-        let stamps = self.derive(account, &blobs, |id, summary| Stamp {
+        let messages = emails.iter().map(|(id, email)| (*id, email.message)).collect();
+        let stamps = self.derive(account, messages, |id, summary| Stamp {
             thread: ThreadId::of(summary.thread_keys().first(), id),
             has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
         });
-        let stamps = stamps
-            .await?
-            .into_iter()
-            .zip(emails)
-            .map(|((id, stamp), (_, email))| {
-                (
-                    id,
-                    Stamp {
-                        thread: email.joined_thread.unwrap_or(stamp.thread),
-                        ..stamp
-                    },
-                )
-            });
-        Ok(stamps.collect())
+        let mut stamps = HashMap::<_, _>::from_iter(stamps.await?);
+        for (id, email) in emails {
+            if let Some((thread, stamp)) = email.joined_thread.zip(stamps.get_mut(&id)) {
+                stamp.thread = thread;
+            }
+        }
+        Ok(stamps)
     }
 
-    /// Computes something from the summary of each Email. A body that is permanently lost has that of an empty message.
+    /// Computes something from the summary of each Email, in any order. A body that is permanently lost has that of an empty message.
     pub(crate) async fn derive<T: Send + 'static>(
         &self,
         account: AccountId,
-        emails: &[(EmailId, BlobId)],
-        derive: impl Fn(EmailId, &SummaryRef<'_>) -> T + Clone + Send + 'static,
+        mut emails: Vec<(EmailId, Listed)>,
+        derive: impl Fn(EmailId, &SummaryRef<'_>) -> T + Send + Sync + 'static,
     ) -> Result<Vec<(EmailId, T)>, StoreError> {
-        let (owner, mut all) = (
-            (self.store.group_of(account), account),
-            Vec::with_capacity(emails.len()),
-        );
-        for batch in emails.chunks(BATCH_SUMMARIES) {
-            let (batch, derive): (Arc<[_]>, _) = (batch.into(), derive.clone());
-            let read = move |content: &GroupContent| {
-                let derived = batch.iter().map(|(id, blob)| {
-                    let summary = content.summary(*blob)?;
-                    Ok((
-                        *id,
-                        derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?),
-                    ))
-                });
-                // Every missing body is noted before the first error is returned.
-                Vec::from_iter(derived)
-                    .into_iter()
-                    .collect::<Result<Vec<_>, StoreError>>()
-            };
-            all.extend(self.store.search_content(owner, read).await?);
-        }
-        Ok(all)
+        emails.sort_unstable_by_key(|(_, message)| (message.mailbox, message.uid));
+        let listed = emails.iter().map(|(_, message)| *message).collect();
+        let step = move |range: Range<usize>, content: &GroupContent| {
+            let derived = emails[range].iter().map(|(id, message)| {
+                let summary = content.summary(message.blob)?;
+                Ok((
+                    *id,
+                    derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?),
+                ))
+            });
+            // Every missing body is noted before the first error is returned.
+            Vec::from_iter(derived)
+                .into_iter()
+                .collect::<Result<Vec<_>, StoreError>>()
+        };
+        let owner = (self.store.group_of(account), account);
+        let steps = self
+            .store
+            .scan(owner, ScanKind::Headers, listed, step)
+            .all()
+            .await?;
+        Ok(steps.into_iter().flatten().collect())
     }
 
-    /// Returns the records of messages, including those that have just been expunged.
+    /// Returns the Emails of messages and their bodies, ascending by mailbox and UID.
+    pub(crate) async fn listed(
+        &self,
+        account: AccountId,
+        messages: BTreeSet<(MailboxId, Uid)>,
+    ) -> Result<Vec<(EmailId, Listed)>, StoreError> {
+        let records = self.records(account, messages.iter().copied().collect()).await?;
+        let listed = messages.into_iter().zip(records);
+        Ok(listed
+            .map(|((mailbox, _), record)| (record.email_id, Listed::of(mailbox, &record)))
+            .collect())
+    }
+
+    /// Returns the records of messages, ascending by mailbox and UID, including those that have just been expunged.
     pub(crate) async fn records(
         &self,
         account: AccountId,
@@ -155,50 +160,42 @@ impl EmailService {
             return Ok(());
         }
         let copies = emails.iter().filter_map(|email| email.copies.first());
-        let records = self
-            .records(account, copies.map(|copy| (copy.mailbox, copy.uid)).collect())
-            .await?;
-        let blobs: HashMap<_, _> = records
-            .iter()
-            .map(|record| (record.email_id, record.blob))
-            .collect();
-        let wanted: Arc<[BlobId]> = emails
-            .iter()
-            .filter_map(|email| blobs.get(&email.id).copied())
-            .collect();
-        let summaries = self.summaries(account, &wanted).await?;
-        for ((email, summary), blob) in emails.iter_mut().zip(summaries).zip(wanted.iter()) {
+        let listed = self.listed(account, copies.map(|copy| (copy.mailbox, copy.uid)).collect());
+        let (ids, listed): (Vec<_>, Vec<_>) = listed.await?.into_iter().unzip();
+        let summaries = self.summaries(account, &listed).await?;
+        let found: HashMap<_, _> = ids.into_iter().zip(listed.into_iter().zip(summaries)).collect();
+        for email in emails {
+            let Some((message, summary)) = found.get(&email.id) else {
+                continue;
+            };
             if selection.has_part_sizes {
-                email.part_sizes = self.sizes_of_parts(account, *blob, summary.clone()).await?;
+                email.part_sizes = self
+                    .sizes_of_parts(account, message.blob, summary.clone())
+                    .await?;
             }
-            email.summary = summary;
+            email.summary = summary.clone();
         }
         Ok(())
     }
 
-    async fn summaries(&self, account: AccountId, blobs: &Arc<[BlobId]>) -> Result<Vec<Bytes>, StoreError> {
+    async fn summaries(&self, account: AccountId, messages: &[Listed]) -> Result<Vec<Bytes>, StoreError> {
         let owner = (self.store.group_of(account), account);
-        let read = |summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
-            let blobs = Arc::clone(blobs);
-            move |content: &GroupContent| {
-                Vec::from_iter(blobs.iter().map(|blob| summary(content, *blob)))
+        let read = |kind, summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
+            let wanted = messages.to_vec();
+            let step = move |range: Range<usize>, content: &GroupContent| {
+                let summaries = wanted[range].iter().map(|message| summary(content, message.blob));
+                Vec::from_iter(summaries)
                     .into_iter()
-                    .collect()
-            }
+                    .collect::<Result<Vec<_>, _>>()
+            };
+            self.store.scan(owner, kind, messages.to_vec(), step).all()
         };
-        match self
-            .store
-            .with_content(owner, read(GroupContent::current_summary))
-            .await
-        {
+        let steps = match read(ScanKind::Listing, GroupContent::current_summary).await {
             // Only a search tells a lost body from one that cannot be read now.
-            Err(StoreError::ContentUnavailable) => {
-                self.store
-                    .search_content(owner, read(GroupContent::summary))
-                    .await
-            }
-            summaries => summaries,
-        }
+            Err(StoreError::ContentUnavailable) => read(ScanKind::Headers, GroupContent::summary).await,
+            steps => steps,
+        };
+        Ok(steps?.concat())
     }
 
     /// Returns none if that would need a body that this node lacks.

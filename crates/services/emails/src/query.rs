@@ -213,13 +213,11 @@ impl EmailService {
             }
         }
         if let Some(keys) = &mut findings.keys {
-            let records = self
-                .records(account, emails.iter().map(|(_, message)| *message).collect())
-                .await?;
-            let blobs = Vec::from_iter(records.iter().map(|record| (record.email_id, record.blob)));
+            let listed = self.listed(account, emails.iter().map(|(_, message)| *message).collect());
+            let listed = listed.await?;
             let sort = query.sort.clone();
             keys.extend(
-                self.derive(account, &blobs, move |_, summary| ContentKeys::of(summary, &sort))
+                self.derive(account, listed, move |_, summary| ContentKeys::of(summary, &sort))
                     .await?,
             );
         }

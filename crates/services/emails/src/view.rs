@@ -5,6 +5,7 @@ mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use account_store::Listed;
 use bytes::Bytes;
 use foldhash::{HashMap, HashSet};
 use mailstore::emails::edit::Located;
@@ -15,7 +16,7 @@ use mailstore::emails::{
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, ThreadId};
-use mailstore::{BlobId, MailboxId, ModSeq, Uid};
+use mailstore::{MailboxId, ModSeq, Uid};
 
 use crate::query::Findings;
 
@@ -52,7 +53,7 @@ pub(crate) struct View {
 /// What the stamp of a new Email is derived from.
 #[derive(Clone, Copy)]
 pub(crate) struct Unstamped {
-    pub(crate) blob: BlobId,
+    pub(crate) message: Listed,
     pub(crate) joined_thread: Option<ThreadId>,
 }
 

@@ -1,8 +1,9 @@
 //! Searches and lists deleted mail for administrators.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, listed_field, tables};
+use account_store::{GroupContent, Listed, ScanKind, listed_field, tables};
 use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
 use mailstore::search::{Comparator, SearchKey, SearchProgram};
@@ -108,11 +109,16 @@ impl SearchService {
         });
         let records = Arc::new(records.await?);
         let described = Arc::clone(&records);
-        let describe = move |content: &GroupContent| senders_and_subjects(content, &described);
-        let senders_and_subjects = self
-            .store
-            .with_content((self.store.group_of(account), account), describe)
-            .await?;
+        let describe = move |range: Range<usize>, content: &GroupContent| {
+            senders_and_subjects(content, &described[range])
+        };
+        let listed = records
+            .iter()
+            .map(|record| Listed::of(MailboxId::DELETED, record))
+            .collect();
+        let owner = (self.store.group_of(account), account);
+        let steps = self.store.scan(owner, ScanKind::Headers, listed, describe);
+        let senders_and_subjects = steps.all().await?.into_iter().flatten();
         let messages = records
             .iter()
             .zip(senders_and_subjects)

@@ -3,9 +3,10 @@
 mod cached_keys;
 mod prefilter;
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, tables};
+use account_store::{GroupContent, Listed, ScanKind, tables};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -18,7 +19,6 @@ use mailstore::search::{
     Comparator, SearchKey, SearchProgram, SearchResult, SortCriterion, SortKey, ThreadMember, ThreadProgram,
 };
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::candidate::{Candidate, FoundMessage};
@@ -36,8 +36,6 @@ const BATCH_MESSAGES: usize = 512;
 const BATCH_SUMMARIES: usize = 2048;
 /// Number of batches processed concurrently. One search must not occupy every CPU.
 const CONCURRENT_BATCHES: usize = 2;
-/// Number of summaries processed between two checks of the CPU budget.
-const TIMED_SUMMARIES: usize = 64;
 
 /// Minimum number of candidates for querying the full-text index. Fewer are scanned as quickly, unless the index's
 /// response is cached.
@@ -275,42 +273,40 @@ impl MailboxSearch<'_> {
         with_relevancy: bool,
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let (matcher, budget) = (Arc::clone(matcher), self.budget.clone());
-        // After a missing body has been fetched, the scan resumes at its message.
-        let progress = Arc::new(Mutex::new((0, ScanResult::default())));
-        let scan = move |content: &GroupContent| {
-            let (done, scanned) = &mut *progress.lock();
-            let size = if matcher.reads_bodies() {
-                1
-            } else {
-                TIMED_SUMMARIES
-            };
-            for some in messages.chunks(size).skip(*done) {
-                let mut part = ScanResult::default();
-                budget.spend(|| scan_into(&mut part, &matcher, some, content, with_relevancy))?;
-                scanned.messages.append(&mut part.messages);
-                scanned.unknown.append(&mut part.unknown);
-                *done += 1;
-            }
-            Ok(std::mem::take(scanned))
+        let kind = if matcher.reads_bodies() {
+            ScanKind::Bodies
+        } else {
+            ScanKind::Headers
         };
-        let scanned = self
+        let listed = messages
+            .iter()
+            .map(|(_, record)| Listed::of(self.mailbox, record))
+            .collect();
+        let step = move |range: Range<usize>, content: &GroupContent| {
+            budget.spend(|| scan(&matcher, &messages[range], content, with_relevancy))
+        };
+        let steps = self
             .service
             .store
-            .search_content((self.group, self.account), scan)
-            .await?;
+            .scan((self.group, self.account), kind, listed, step);
+        let mut scanned = ScanResult::default();
+        for mut step in steps.all().await? {
+            scanned.messages.append(&mut step.messages);
+            scanned.unknown.append(&mut step.unknown);
+        }
         self.queue_for_indexing(&scanned.unknown);
         Ok(scanned.messages)
     }
 }
 
 /// Scans the content of messages for matches.
-fn scan_into(
-    scanned: &mut ScanResult,
+fn scan(
     matcher: &Matcher,
     messages: &[(MessageState, MessageRecord)],
     content: &GroupContent,
     with_relevancy: bool,
-) -> Result<(), StoreError> {
+) -> Result<ScanResult, StoreError> {
+    let mut scanned = ScanResult::default();
     for (state, record) in messages {
         let mut candidate = Candidate::new(*state, *record, content);
         let matches = matcher.matches(&mut candidate)?;
@@ -325,5 +321,5 @@ fn scan_into(
             scanned.messages.push(FoundMessage::new(state, relevancy));
         }
     }
-    Ok(())
+    Ok(scanned)
 }

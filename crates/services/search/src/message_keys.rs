@@ -24,6 +24,11 @@ pub(crate) trait MessageKeys: Clone + Send + Sync + 'static {
     /// Returns the UIDs of the messages, in list order.
     fn uids(&self) -> &[Uid];
 
+    /// Returns whether any key comes from a message's content, and not from its record.
+    fn needs_content(&self) -> bool {
+        true
+    }
+
     /// Appends the keys of a message.
     ///
     /// # Errors

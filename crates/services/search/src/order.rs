@@ -162,6 +162,10 @@ impl MessageKeys for SortKeyTable {
         &self.uids
     }
 
+    fn needs_content(&self) -> bool {
+        !self.columns.is_empty()
+    }
+
     fn push_message(&mut self, record: &MessageRecord, content: &mut Content<'_>) -> Result<(), StoreError> {
         let (arrival, casemap) = (record.internal_date.seconds, self.form.casemap);
         let has_texts = self.form.keys.iter().any(|key| *key != SortKey::Date);

@@ -1,9 +1,9 @@
 //! Finds the messages that an administrator wants to remove, by rows and headers. It searches no body and queues no indexing.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::ops::Range;
 
-use account_store::GroupContent;
+use account_store::{GroupContent, Listed, ScanKind};
 use mail_message::entity::fields_named;
 use mailstore::account::QuotaUsage;
 use mailstore::flags::{FlagBits, SystemFlag};
@@ -18,8 +18,6 @@ use crate::candidate::Content;
 use crate::deleted::senders_and_subjects;
 use crate::service::SearchService;
 
-/// Number of headers that are read in one turn of the search pool.
-const BATCH_MESSAGES: usize = 1024;
 /// Number of messages of an account whose headers a preview shows.
 const PREVIEW_MESSAGES_MAX: usize = 100;
 
@@ -69,7 +67,9 @@ impl SearchService {
         } in candidates.await?
         {
             if selection.has_header() {
-                let verdicts = self.match_headers(account, selection, &messages).await?;
+                let verdicts = self
+                    .match_headers(account, mailbox.id, selection, &messages)
+                    .await?;
                 found.unreadable += verdicts.iter().filter(|verdict| verdict.is_none()).count() as u64;
                 let mut verdicts = verdicts.into_iter();
                 messages.retain(|_| verdicts.next().flatten() == Some(true));
@@ -145,25 +145,21 @@ impl SearchService {
     async fn match_headers(
         &self,
         account: AccountId,
+        mailbox: MailboxId,
         selection: &MailSelection,
         messages: &[Message],
     ) -> Result<Vec<Option<bool>>, StoreError> {
-        let mut verdicts = Vec::with_capacity(messages.len());
-        for batch in messages.chunks(BATCH_MESSAGES) {
-            let (batch, selection) = (Arc::<[Message]>::from(batch), selection.clone());
-            let scan = move |content: &GroupContent| {
-                batch
-                    .iter()
-                    .map(|(_, record)| verdict(content, record, &selection))
-                    .collect::<Result<Vec<_>, _>>()
-            };
-            verdicts.extend(
-                self.store
-                    .search_content((self.store.group_of(account), account), scan)
-                    .await?,
-            );
-        }
-        Ok(verdicts)
+        let records = Vec::from_iter(messages.iter().map(|(_, record)| *record));
+        let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
+        let (owner, selection) = ((self.store.group_of(account), account), selection.clone());
+        let judge = move |range: Range<usize>, content: &GroupContent| {
+            let verdicts = records[range]
+                .iter()
+                .map(|record| verdict(content, record, &selection));
+            verdicts.collect::<Result<Vec<_>, _>>()
+        };
+        let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
+        Ok(steps.all().await?.concat())
     }
 }
 

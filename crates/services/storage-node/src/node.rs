@@ -186,6 +186,12 @@ impl Node {
         self.emails.loads()
     }
 
+    /// Returns the requests that have waited long for the disk.
+    #[must_use]
+    pub fn disk_waits(&self) -> &throttle::WaitLog {
+        self.store.disk_waits()
+    }
+
     /// Registers the metric of the limits that accounts reach.
     pub fn measure_limits(&self, meter: &Meter) {
         let node = self.clone();

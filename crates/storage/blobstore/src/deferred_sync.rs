@@ -83,6 +83,26 @@ impl BlobStore {
         Ok(())
     }
 
+    /// Like [`put_unsynced`](Self::put_unsynced) for one blob, but also replaces a summary of the same version, and keeps the
+    /// free space reserve.
+    ///
+    /// # Errors
+    /// [`crate::Error::NoSpace`], [`crate::Error::TooLarge`] and disk errors.
+    pub fn replace_unsynced(
+        &self,
+        group: GroupId,
+        bytes: &[u8],
+        summary: &Summary,
+        now: UnixSeconds,
+    ) -> Result<()> {
+        self.shared.require_space(summary.bytes.len())?;
+        let (blob, put) = self.shared.put_change(group, bytes, now)?;
+        let changes = [put, self.shared.summary_change((group, blob), summary)?];
+        self.shared.write(&changes, WriteMode::Buffered)?;
+        self.follow_up(self.shared.engine.lock());
+        Ok(())
+    }
+
     /// Like [`put_unsynced`](Self::put_unsynced), but stores nothing and returns `false` if it would wait for the writer, or
     /// for the file of a new segment.
     ///

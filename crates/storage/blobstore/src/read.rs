@@ -385,6 +385,19 @@ pub(crate) fn read_summary(shared: &Shared, key: Key) -> Result<Option<Summary>>
     Ok(None)
 }
 
+pub(crate) fn read_summary_prefix(shared: &Shared, key: Key, len: usize) -> Result<Option<Vec<u8>>> {
+    for _ in 0..ATTEMPTS_MAX {
+        let Some((_, at)) = find(shared, key)?.summary else {
+            return Ok(None);
+        };
+        if let Some(file) = shared.segments.file(at.segment)? {
+            let len = len.min((at.len as usize).saturating_sub(RECORD_HEADER_BYTES));
+            return read_bytes(&*file, at.offset + RECORD_HEADER_BYTES as u64, len);
+        }
+    }
+    Ok(None)
+}
+
 impl Shared {
     /// Marks a blob corrupt, if it is still at the location where the corruption was found.
     pub(crate) fn mark_corrupt(&self, key: &Key, location: Location) -> Result<()> {

@@ -16,7 +16,7 @@ use crate::compaction::Backlog;
 use crate::engine::{Change, Outcome, Unconfirmed};
 use crate::index::{Index, Key, keys_of};
 use crate::queue::{Job, Queue};
-use crate::read::{BlobReader, read_summary};
+use crate::read::{BlobReader, read_summary, read_summary_prefix};
 use crate::segments::Segments;
 use crate::syncing::SyncRequests;
 use crate::{BlobId, BlobStoreOptions, Engine, Error, GroupId, Result, SummaryVersion, UnixSeconds, Upload};
@@ -239,6 +239,20 @@ impl BlobStore {
     /// [`Error::NotFound`] if there is no such blob, and disk errors.
     pub fn summary(&self, group: GroupId, blob: &BlobId) -> Result<Option<Summary>> {
         read_summary(&self.shared, (group, *blob))
+    }
+
+    /// Returns up to `len` bytes from the start of a blob's summary, if it has one. They are not verified.
+    ///
+    /// # Errors
+    /// As [`BlobStore::summary`].
+    pub fn summary_prefix(&self, group: GroupId, blob: &BlobId, len: usize) -> Result<Option<Vec<u8>>> {
+        read_summary_prefix(&self.shared, (group, *blob), len)
+    }
+
+    /// Returns the size of the largest summary that can be stored.
+    #[must_use]
+    pub fn summary_bytes_max(&self) -> usize {
+        self.shared.options.upload_buffer_bytes_max
     }
 
     /// Returns up to `count` blobs of a group after `after`, ordered by id.

@@ -10,7 +10,7 @@
 mod labels;
 
 use labels::{
-    ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, DELIVERY,
+    ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, CONTENT, DELIVERY,
     DIRECTION, DISK, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB, KNOWLEDGE, LEVEL, LIMIT, LOGIN,
     LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL, REPLICA, REQUEST,
     RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
@@ -457,6 +457,21 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Size of the files not yet encrypted with the newest data key.",
     )),
+    counter(
+        "facteur_content_reads",
+        &[CONTENT],
+        "Reads of a piece of a body, of one message's summary, or of a page of summaries, from the disk or the kernel's cache.",
+    ),
+    in_seconds(counter(
+        "facteur_content_read_time",
+        &[CONTENT],
+        "Time that those reads have taken.",
+    )),
+    counter(
+        "facteur_summary_page_hits",
+        &[],
+        "Summaries that were found in a page, and so needed no read of their own.",
+    ),
     counter(
         "facteur_blobs_damaged",
         &[],

@@ -66,6 +66,7 @@ enum Termination {
 
 #[derive(Debug, Default, Clone, Copy)]
 struct Counts {
+    reads: u64,
     syncs: u64,
     steps: u64,
 }
@@ -183,6 +184,12 @@ impl SimDisk {
             .inodes
             .get_mut(&inode)
             .is_some_and(|contents| contents.flip_bits(offset, mask))
+    }
+
+    /// Returns the number of reads of files so far. There is no cache, so each would reach a cold disk.
+    #[must_use]
+    pub fn read_count(&self) -> u64 {
+        self.medium.lock().counts.reads
     }
 
     /// Returns the number of file and directory syncs requested so far.
@@ -426,6 +433,7 @@ impl DiskFile for SimFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
         let len = buf.len();
         self.with(Operation::Read, |medium, _| {
+            medium.counts.reads += 1;
             let whole = self.contents(medium)?.read_exact_at(buf, offset);
             whole.ok_or_else(|| Error::PastEnd {
                 path: self.path.clone(),

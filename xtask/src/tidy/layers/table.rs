@@ -270,6 +270,7 @@ pub const TABLE: &[Row] = &[
             "sasl",
             "search",
             "smarthost",
+            "throttle",
             "topology",
         ],
     ),

@@ -20,15 +20,18 @@ pub enum Resource {
     Content,
     /// The threads of a storage node that check passwords.
     PasswordHashing,
+    /// The reads of a storage node's disk.
+    Disk,
 }
 
 impl Resource {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Cpu,
         Self::Memory,
         Self::Storage,
         Self::Content,
         Self::PasswordHashing,
+        Self::Disk,
     ];
 
     /// Returns its name in metrics and between processes.
@@ -40,6 +43,7 @@ impl Resource {
             Self::Storage => "storage",
             Self::Content => "content",
             Self::PasswordHashing => "password-hashing",
+            Self::Disk => "disk",
         }
     }
 
@@ -50,6 +54,7 @@ impl Resource {
             Self::Storage => "storage",
             Self::Content => "message content",
             Self::PasswordHashing => "password hashing",
+            Self::Disk => "its disk",
         }
     }
 
@@ -76,6 +81,11 @@ impl Resource {
                 "Look for password guessing in the authentication log. If the load is real and lasts, raise `auth.hash_threads` where \
                  CPUs are idle, or add a node. Then check again.",
                 "facteur doctor",
+            ),
+            Self::Disk => (
+                "After a change of leader, this passes once users have opened their folders. If it lasts, give the volume more read \
+                 operations a second, transfer some of the node's groups, or add a node.",
+                "facteur group list",
             ),
         };
         Fix::new(advice, command)
@@ -140,7 +150,11 @@ fn problem(process: &ProcessReport, waits: &WaitReport) -> Option<Problem> {
         ));
     }
     Some(Problem::new(
-        Check::Load,
+        if resource == Some(Resource::Disk) {
+            Check::Disks
+        } else {
+            Check::Load
+        },
         &text,
         resource.map_or_else(unknown, Resource::fix),
     ))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, Weak};
 
-use consensus::{GroupStatus, NodeId, Role};
+use consensus::{GroupStatus, NodeId, Role, mail_subject};
 use mailstore::body_key::BodyKey;
 use mailstore::command::Subject;
 use mailstore::{AccountId, GroupId, StoreError};
@@ -105,11 +105,20 @@ impl ContentPlacement for ReplicaPlacement {
 
     fn body_keys(&self, group: GroupId, account: AccountId) -> Result<Vec<BodyKey>, StoreError> {
         let replicas = self.replicas().ok_or(NOT_RUNNING)?;
-        let mut keys = Ok(Vec::new());
-        replicas.query_rows_blocking(group, &Subject::Account(account), &mut |rows| {
-            keys = read::body_keys(rows)
-        })?;
-        Ok(keys?)
+        let (subject, mut keys) = (Subject::Account(account), Ok(Vec::new()));
+        let Err(refusal) =
+            replicas.query_rows_blocking(group, &subject, &mut |rows| keys = read::body_keys(rows))
+        else {
+            return Ok(keys?);
+        };
+        // The bodies of a moving account are summarised as they arrive, which is after its rows and before its slot.
+        let arrived = replicas
+            .group(group)?
+            .read_blocking(&mail_subject(&subject), |_, rows| read::body_keys(rows));
+        match arrived {
+            Ok(Ok(keys)) if !keys.is_empty() => Ok(keys),
+            Ok(_) | Err(_) => Err(refusal),
+        }
     }
 }
 

@@ -65,14 +65,20 @@ impl StoredContent {
                 .collect();
             let stored = content.inner.store.put_all(store_group(group), &blobs, now);
             let stored = stored.map_err(|error| content.change_error(&error))?;
-            Ok(stored.into_iter().map(|blob| BlobId(blob.0)).collect())
+            let stored = Vec::from_iter(stored.into_iter().map(|blob| BlobId(blob.0)));
+            for (blob, summary) in stored.iter().zip(&summaries) {
+                if summary.version == SUMMARY_PENDING {
+                    content.summarise_new(group, *blob, None);
+                }
+            }
+            Ok(stored)
         };
         self.inner.writers.run(store).await?
     }
 }
 
 fn summary(data: &Bytes) -> Result<Summary, StoreError> {
-    // The key may be in an entry that is not applied yet.
+    // It is summarised once it is stored, and can be read with its account's key.
     if BodyHeader::parse(data).is_some() {
         return Ok(Summary {
             version: SUMMARY_PENDING,

@@ -11,6 +11,7 @@ use mail_message::{HeaderKeys, PARSER_VERSION, SummaryRef};
 use mailstore::ports::content::COMPRESSED_BYTES_MIN;
 use mailstore::{BlobId, GroupId, StoreError};
 
+use super::read_counts::ReadKind;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_error, store_group};
 
 /// The version of a placeholder summary, which is computed on first read.
@@ -20,12 +21,18 @@ pub(super) const SUMMARY_PENDING: SummaryVersion = SummaryVersion(0);
 const READ_CHUNK_BYTES: usize = 512 * 1024;
 
 /// What a summary is read for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Purpose {
     /// Any field may be used.
     Any,
     /// SEARCH, SORT or THREAD, which do not use the preview.
     Search,
+}
+
+impl Purpose {
+    pub(super) fn is_served_by(self, summary: &Summary) -> bool {
+        summary.version == SUMMARY_VERSION || (self == Self::Search && is_searchable(summary))
+    }
 }
 
 impl StoredContent {
@@ -65,18 +72,20 @@ impl StoredContent {
         {
             return Ok(None);
         }
-        let reader = self
-            .inner
-            .store
-            .reader(store_group(group), &store_blob(blob), range);
+        let open = || {
+            self.inner
+                .store
+                .reader(store_group(group), &store_blob(blob), range)
+        };
         let whole = |reader: blobstore::BlobReader| match reader.remaining() == length {
             true => reader.compressed_chunk(),
             false => Ok(None),
         };
-        match reader
-            .and_then(whole)
-            .map_err(|error| self.unreadable(group, blob, &error))
-        {
+        let read = self
+            .inner
+            .reads
+            .measure(ReadKind::Body, || open().and_then(whole));
+        match read.map_err(|error| self.unreadable(group, blob, &error)) {
             Err(StoreError::ContentUnavailable) if crate::Content::is_cached(self, blob) => Ok(None),
             read => read,
         }
@@ -90,7 +99,8 @@ impl StoredContent {
         range: Range<u64>,
     ) -> Result<Bytes, StoreError> {
         let read = |holder| {
-            let read = self.inner.store.read(holder, &store_blob(blob), range.clone());
+            let read = || self.inner.store.read(holder, &store_blob(blob), range.clone());
+            let read = self.inner.reads.measure(ReadKind::Body, read);
             read.map_err(|error| self.unreadable(group, blob, &error))
         };
         read(store_group(group)).or_else(|error| match self.cached_in_memory(blob) {
@@ -111,16 +121,24 @@ impl StoredContent {
         group: GroupId,
         blob: BlobId,
         purpose: Purpose,
-    ) -> Result<Bytes, StoreError> {
-        let (cache, key) = (&self.inner.summaries, (store_group(group), store_blob(blob)));
-        if let Some(summary) = cache.get(key.0, key.1) {
-            return Ok(summary);
+    ) -> Result<Summary, StoreError> {
+        if let Some(bytes) = self.inner.summaries.get(store_group(group), store_blob(blob)) {
+            return Ok(Summary {
+                version: SUMMARY_VERSION,
+                bytes,
+            });
         }
-        let summary = self.load_summary(group, blob, purpose)?;
+        self.load_summary(group, blob, purpose)
+            .inspect(|summary| self.cache_summary(group, blob, summary))
+    }
+
+    /// Keeps a summary in memory, if it is of the current version.
+    pub(super) fn cache_summary(&self, group: GroupId, blob: BlobId, summary: &Summary) {
         if summary.version == SUMMARY_VERSION {
-            cache.put(key.0, key.1, &summary.bytes);
+            self.inner
+                .summaries
+                .put(store_group(group), store_blob(blob), &summary.bytes);
         }
-        Ok(summary.bytes)
     }
 
     /// Reads the summary of a blob. One that is missing, or has another version and does not serve the purpose, is rebuilt
@@ -132,9 +150,9 @@ impl StoredContent {
         purpose: Purpose,
     ) -> Result<Summary, StoreError> {
         let (store, key) = (&self.inner.store, store_blob(blob));
-        let outdated = match store.summary(store_group(group), &key) {
-            Ok(Some(summary)) if summary.version == SUMMARY_VERSION => return Ok(summary),
-            Ok(Some(summary)) if purpose == Purpose::Search && is_searchable(&summary) => return Ok(summary),
+        let read = || store.summary(store_group(group), &key);
+        let outdated = match self.inner.reads.measure(ReadKind::Summary, read) {
+            Ok(Some(summary)) if purpose.is_served_by(&summary) => return Ok(summary),
             Ok(other) => other.filter(|summary| SummaryRef::parse(&summary.bytes).is_ok()),
             Err(error) => return Err(self.unreadable(group, blob, &error)),
         };

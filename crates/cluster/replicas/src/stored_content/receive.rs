@@ -43,7 +43,7 @@ impl StoredContent {
         }
     }
 
-    /// Durably stores a fetched blob on this node, and verifies its id.
+    /// Durably stores a fetched blob on this node, verifies its id, and summarises it.
     pub(super) async fn store_fetched(
         &self,
         group: GroupId,
@@ -63,7 +63,15 @@ impl StoredContent {
             upload = pushed.await?;
         }
         let local = LocalUpload { upload, kept: None };
-        verify_id(local.finish_without_summary(self).await?, blob)
+        verify_id(local.finish_without_summary(self).await?, blob)?;
+        let content = self.clone();
+        // If the pool is full, the first listing computes the summary.
+        let _ = self
+            .inner
+            .writers
+            .run(move || content.summarise_new(group, blob, None))
+            .await;
+        Ok(())
     }
 
     /// Streams a local or cached blob.

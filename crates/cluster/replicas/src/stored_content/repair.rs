@@ -10,6 +10,7 @@ use mailstore::{BlobId, GroupId, StoreError};
 use rpc::ContentRequest;
 use topology::DiskUsage;
 
+use super::pages::{mail_group, page_group};
 use super::peers::ContentPeer;
 use super::{StoredContent, store_blob, store_group};
 use crate::content::{Reconciled, ReferencedBlobs};
@@ -184,19 +185,23 @@ impl StoredContent {
         )
     }
 
-    /// Returns the groups with local blobs.
-    pub(crate) fn groups(&self) -> Vec<GroupId> {
-        let groups = self.inner.store.groups().into_iter();
-        groups
-            .filter_map(|group| u32::try_from(group.0).ok().map(GroupId))
+    /// Returns the groups with local blobs or pages.
+    pub(crate) fn groups(&self) -> BTreeSet<GroupId> {
+        self.inner
+            .store
+            .groups()
+            .into_iter()
+            .filter_map(mail_group)
             .collect()
     }
 
-    /// Deletes all blobs of a group that no longer has a local replica.
+    /// Deletes all blobs and pages of a group that no longer has a local replica.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), StoreError> {
         let content = self.clone();
         let forget = move || {
-            let forgotten = content.inner.store.forget_group(store_group(group));
+            let (store, _no_write) = (&content.inner.store, content.inner.pages.writing.lock());
+            let groups = [page_group(group), store_group(group)];
+            let forgotten = groups.into_iter().try_for_each(|group| store.forget_group(group));
             forgotten.map_err(|error| content.change_error(&error))
         };
         self.inner.writers.run(forget).await?
@@ -223,6 +228,7 @@ impl StoredContent {
         unused_since: Timestamp,
     ) -> Result<Reconciled, StoreError> {
         let removed = self.remove_unnamed(group, named, &|_| true, unused_since)?;
+        self.sweep_pages(group, named)?;
         // Rows move before their blobs. The backfill checks a slot when the group takes it over.
         let expected = named.iter().copied().filter(|_| !named.has_foreign_rows);
         let missing = self.lacking(group, expected)?;

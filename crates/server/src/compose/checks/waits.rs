@@ -45,6 +45,7 @@ impl Waits {
                 node.authenticator().hashing_waits().clone(),
             )
         }));
+        logs.extend(node.map(|node| (Resource::Disk, node.disk_waits().clone())));
         self.0.get_or_init(|| Sources {
             logs,
             routers,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use account_store::tables;
+use account_store::{Listed, tables};
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
 use mailstore::emails::{Counts, SORT_ORDER_ENTRY};
 use mailstore::flags::SystemFlag;
@@ -138,7 +138,7 @@ impl View {
             self.changed.insert(
                 id,
                 Some(Unstamped {
-                    blob: record.blob,
+                    message: Listed::of(mailbox, record),
                     joined_thread: record.joined_thread,
                 }),
             );

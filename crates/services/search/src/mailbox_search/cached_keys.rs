@@ -1,16 +1,16 @@
 //! Loads the keys for SORT and THREAD from the cache or from the messages.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::GroupContent;
+use account_store::{GroupContent, Listed, ScanKind};
 use futures::{StreamExt, TryStreamExt};
 use mailstore::message::MessageRecord;
 use mailstore::{StoreError, Uid, UidSet};
 use mailstore_engine::read;
 
-use super::{BATCH_SUMMARIES, CONCURRENT_BATCHES, MailboxSearch, SearchMatches, TIMED_SUMMARIES};
+use super::{BATCH_SUMMARIES, CONCURRENT_BATCHES, MailboxSearch, SearchMatches};
 use crate::candidate::Content;
-use crate::cpu_budget::CpuBudget;
 use crate::key_cache::{MailboxCacheKey, MessageKeyCache};
 use crate::message_keys::{MessageKeys, UidCursor, joined};
 
@@ -78,27 +78,34 @@ impl MailboxSearch<'_> {
             .read_messages(self.account, batch.len(), move |rows| {
                 read::messages(rows, mailbox, &batch, usize::MAX).map_err(StoreError::from)
             });
-        let records = Arc::new(lookup.await?);
-        let (budget, blank) = (self.budget.clone(), blank.clone());
-        let take = move |content: &GroupContent| extract_keys(&budget, &records, content, blank.clone());
-        self.service
-            .store
-            .search_content((self.group, self.account), take)
-            .await
+        let records = lookup.await?;
+        let (store, owner) = (&self.service.store, (self.group, self.account));
+        let (budget, empty) = (self.budget.clone(), blank.clone());
+        if !blank.needs_content() {
+            let unused = GroupContent::for_scan(store, owner);
+            let take = move || budget.spend(|| extract_keys(&records, &unused, empty));
+            return store.search_pool().run(self.account, take).await?;
+        }
+        let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
+        let take = move |range: Range<usize>, content: &GroupContent| {
+            budget.spend(|| extract_keys(&records[range], content, empty.clone()))
+        };
+        let mut keys = blank.clone();
+        for later in store.scan(owner, ScanKind::Headers, listed, take).all().await? {
+            keys.append(later);
+        }
+        Ok(keys)
     }
 }
 
 /// Appends the keys of `records` to `keys`.
 fn extract_keys<N: MessageKeys>(
-    budget: &CpuBudget,
     records: &[MessageRecord],
     content: &GroupContent,
     mut keys: N,
 ) -> Result<N, StoreError> {
-    let mut push =
-        |record: &MessageRecord| keys.push_message(record, &mut Content::new(record.blob, content));
-    for records in records.chunks(TIMED_SUMMARIES) {
-        budget.spend(|| records.iter().try_for_each(&mut push))?;
+    for record in records {
+        keys.push_message(record, &mut Content::new(record.blob, content))?;
     }
     Ok(keys)
 }

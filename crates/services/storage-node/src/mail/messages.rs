@@ -1,8 +1,9 @@
 //! Streams the records and summaries of messages in batches.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{AccountStore, GroupContent};
+use account_store::{AccountStore, GroupContent, Listed, ScanKind, in_whole_pages};
 use bytes::Bytes;
 use futures::stream::try_unfold;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -45,7 +46,7 @@ pub(super) fn stream(
     let caller = wanted.caller.clone();
     let records = records_of(store.clone(), wanted);
     let batches = match parts.summary {
-        true => with_summaries(store.clone(), (group, caller.owner), records).boxed(),
+        true => with_summaries(store.clone(), (group, caller.owner), mailbox, records).boxed(),
         false => records
             .map_ok(|batch| batch.into_iter().map(without_summary).collect())
             .boxed(),
@@ -89,7 +90,7 @@ fn records_of(
         Ok(Some((page, (store, wanted))))
     });
     let batches = pages.map_ok(|page| {
-        let batches: Vec<_> = page.chunks(BATCH_MESSAGES).map(<[_]>::to_vec).collect();
+        let batches: Vec<_> = in_whole_pages(&page, BATCH_MESSAGES).map(<[_]>::to_vec).collect();
         futures::stream::iter(batches.into_iter().map(Ok))
     });
     batches.try_flatten()
@@ -132,18 +133,19 @@ async fn with_uidls(
 fn with_summaries(
     store: AccountStore,
     owner: (GroupId, AccountId),
+    mailbox: MailboxId,
     records: impl Stream<Item = Result<Vec<MessageRecord>, StoreError>> + Send,
 ) -> impl Stream<Item = Result<Vec<FetchedMessage>, StoreError>> + Send {
     let reader = store.clone();
     let read_summaries = records
-        .map_ok(move |batch| describe(reader.clone(), owner, batch))
+        .map_ok(move |batch| describe(reader.clone(), owner, mailbox, batch))
         .try_buffered(CONCURRENT_BATCHES);
     let whole = read_summaries.map_ok(move |(messages, rest)| {
         let rest = try_unfold((store.clone(), rest), move |(store, rest)| async move {
             if rest.is_empty() {
                 return Ok(None);
             }
-            let (messages, rest) = describe(store.clone(), owner, rest).await?;
+            let (messages, rest) = describe(store.clone(), owner, mailbox, rest).await?;
             Ok(Some((messages, (store, rest))))
         });
         futures::stream::iter([Ok(messages)]).chain(rest)
@@ -151,16 +153,28 @@ fn with_summaries(
     whole.try_flatten()
 }
 
-/// Reads the summaries of messages. Also returns the records that did not fit into the batch.
+/// Reads the summaries of messages. Also returns the records that did not fit into the batch, or would have delayed it.
 pub(super) async fn describe(
     store: AccountStore,
     owner: (GroupId, AccountId),
+    mailbox: MailboxId,
     records: Vec<MessageRecord>,
 ) -> Result<(Vec<FetchedMessage>, Vec<MessageRecord>), StoreError> {
     let records = Arc::new(records);
+    let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
     let wanted = Arc::clone(&records);
-    let describe = move |content: &GroupContent| read_summaries(content, &wanted);
-    let messages = store.with_content(owner, describe).await?;
+    let describe = move |range: Range<usize>, content: &GroupContent| read_summaries(content, &wanted[range]);
+    let steps = store
+        .scan(owner, ScanKind::Listing, listed, describe)
+        .first()
+        .await?;
+    // A step that has ended early fills the batch by itself, so no message is skipped.
+    let mut bytes = 0;
+    let messages = Vec::from_iter(steps.into_iter().flatten().take_while(|message| {
+        let has_room = bytes < BATCH_BYTES;
+        bytes += message.summary.as_ref().map_or(0, Bytes::len);
+        has_room
+    }));
     let rest = records.get(messages.len()..).unwrap_or_default().to_vec();
     Ok((messages, rest))
 }

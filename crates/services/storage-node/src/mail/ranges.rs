@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use account_store::{AccountStore, Fetched};
+use account_store::{AccountStore, FEW_MESSAGES, Fetched, TimeSlice};
 use bytes::Bytes;
 use consensus::CallCost;
 use futures::{FutureExt, StreamExt};
@@ -106,7 +106,7 @@ pub(super) fn content_of(
     Ok(read_all(store, owner, located, policy))
 }
 
-/// Reads a few ranges in one go, up to the first that this replica cannot read. Chunks may be packed.
+/// Reads a few ranges in one time slice, up to the first that this replica cannot read. Chunks may be packed.
 pub(super) async fn local_content(
     store: &AccountStore,
     group: GroupId,
@@ -153,6 +153,29 @@ fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
     }
 }
 
+/// Where the reads of a request run.
+#[derive(Clone, Copy)]
+enum Lane {
+    /// At once, because they are few.
+    Direct(CallCost),
+    /// In the account's turns at the disk.
+    Shared,
+}
+
+impl Lane {
+    fn of(located: &VecDeque<LocatedRange>) -> Self {
+        let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
+        let effort = effort_of(located);
+        if effort == CallCost::Short
+            || (located.len() <= FEW_MESSAGES && total_bytes <= u64::from(PORTION_BYTES))
+        {
+            Self::Direct(effort)
+        } else {
+            Self::Shared
+        }
+    }
+}
+
 async fn records(
     store: &AccountStore,
     location: MailboxScope,
@@ -186,9 +209,9 @@ fn read_all(
     located: VecDeque<LocatedRange>,
     policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
-    let effort = effort_of(&located);
+    let lane = Lane::of(&located);
     let portions = futures::stream::iter(Portions(located));
-    let (first_store, how) = (store.clone(), (policy, effort));
+    let (first_store, how) = (store.clone(), (policy, lane));
     let ahead = portions.map(move |portion| {
         let parts = Arc::new(portion);
         read_portion(first_store.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
@@ -282,16 +305,15 @@ async fn read_portion(
     store: AccountStore,
     owner: (GroupId, AccountId),
     parts: Arc<Vec<Part>>,
-    (policy, effort): (Policy, CallCost),
+    (policy, lane): (Policy, Lane),
 ) -> Vec<Result<ContentChunk, StoreError>> {
     let mut chunks = Vec::with_capacity(parts.len());
     // The part whose content was last fetched, so that it is not fetched twice.
     let mut fetched = None;
     loop {
-        let at = chunks.len();
-        let (reader, wanted) = (store.clone(), Arc::clone(&parts));
-        let read = move || read_some(&reader, owner.0, wanted.get(at..).unwrap_or_default(), policy);
-        let read = store.content_pool().run_as(effort, read).await;
+        let rest = parts.get(chunks.len()..).unwrap_or_default();
+        let read = Box::pin(read_parts(&store, owner, rest, policy, lane));
+        let read = store.disk_waits().watch(read).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
         let Some(failure) = failure else {
@@ -320,6 +342,34 @@ async fn read_portion(
     }
 }
 
+/// Reads parts up to the first failure, and returns that error too. Those that take more than a time slice are read concurrently.
+async fn read_parts(
+    store: &AccountStore,
+    owner: (GroupId, AccountId),
+    parts: &[Part],
+    policy: Policy,
+    lane: Lane,
+) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
+    let (reader, wanted) = (store.clone(), parts.to_vec());
+    let read = move || read_some(&reader, owner.0, &wanted, policy);
+    let (mut chunks, failure) = match lane {
+        Lane::Direct(effort) => store.content_pool().run_as(effort, read).await?,
+        Lane::Shared => store.disk_pool().run(owner.1, read).await?,
+    };
+    if failure.is_some() || chunks.len() == parts.len() {
+        return Ok((chunks, failure));
+    }
+    let (reader, rest) = (store.clone(), parts.get(chunks.len()..).unwrap_or_default());
+    let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
+    for read in store.disk_pool().run_each(owner.1, rest.to_vec(), read).await? {
+        match read {
+            Ok(chunk) => chunks.push(chunk),
+            Err(error) => return Ok((chunks, Some(error))),
+        }
+    }
+    Ok((chunks, None))
+}
+
 async fn fetch(
     store: &AccountStore,
     owner: (GroupId, AccountId),
@@ -338,27 +388,40 @@ async fn fetch(
     store.examined((owner, blob), fetched).await
 }
 
-/// Reads parts up to the first failure, and returns that error too.
+/// Reads parts for one time slice or up to the first failure, and returns that error too.
 fn read_some(
     store: &AccountStore,
     group: GroupId,
     parts: &[Part],
     policy: Policy,
 ) -> (Vec<ContentChunk>, Option<StoreError>) {
-    let mut chunks = Vec::with_capacity(parts.len());
+    let (slice, mut chunks) = (TimeSlice::begin(), Vec::with_capacity(parts.len()));
     for part in parts {
-        match read_part(store, group, part, policy) {
-            Ok((bytes, unpacked_size)) => chunks.push(ContentChunk {
-                range: part.index,
-                bytes,
-                last: part.last,
-                missing: part.message.is_none(),
-                unpacked_size,
-            }),
+        match read_chunk(store, group, part, policy) {
+            Ok(chunk) => chunks.push(chunk),
             Err(error) => return (chunks, Some(error)),
+        }
+        if slice.is_over() {
+            break;
         }
     }
     (chunks, None)
+}
+
+fn read_chunk(
+    store: &AccountStore,
+    group: GroupId,
+    part: &Part,
+    policy: Policy,
+) -> Result<ContentChunk, StoreError> {
+    let (bytes, unpacked_size) = read_part(store, group, part, policy)?;
+    Ok(ContentChunk {
+        range: part.index,
+        bytes,
+        last: part.last,
+        missing: part.message.is_none(),
+        unpacked_size,
+    })
 }
 
 /// Returns the bytes of a part and, if they are compressed, its length.

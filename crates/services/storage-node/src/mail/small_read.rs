@@ -71,7 +71,7 @@ impl Node {
         let records = records.await?;
         let (count, mut batch) = (
             records.len(),
-            self.with_parts(group, caller, records, wanted).await,
+            self.with_parts(group, caller, mailbox, records, wanted).await,
         );
         let answered = match batch.last() {
             _ if batch.len() == count => wanted.uids.clone(),
@@ -104,13 +104,14 @@ impl Node {
         &self,
         group: GroupId,
         caller: &Caller,
+        mailbox: MailboxId,
         records: Vec<MessageRecord>,
         wanted: &WantedMessages,
     ) -> Vec<FetchedMessage> {
         if !wanted.parts.summary {
             return records.into_iter().map(messages::without_summary).collect();
         }
-        let described = messages::describe(self.store.clone(), (group, caller.owner), records);
+        let described = messages::describe(self.store.clone(), (group, caller.owner), mailbox, records);
         let Ok(Ok((described, _))) = timeout(SUMMARY_WAIT_MAX, described).await else {
             return Vec::new();
         };

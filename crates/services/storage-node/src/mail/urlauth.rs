@@ -76,7 +76,8 @@ pub(super) async fn open(
         return Ok(None);
     };
     let group = store.group_of(caller.owner);
-    let (mut fetched, _) = messages::describe(store.clone(), (group, caller.owner), vec![record]).await?;
+    let (mut fetched, _) =
+        messages::describe(store.clone(), (group, caller.owner), mailbox, vec![record]).await?;
     store.sign_ticket(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))
 }

@@ -68,6 +68,7 @@ mod slots_fixture;
 mod sorting;
 mod space;
 mod spam_training;
+mod summary_pages;
 mod support;
 mod targets;
 mod teams;

@@ -12,8 +12,8 @@ use mailstore::ports::{BlobUpload, StoredBlob};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use replicas::{
-    BackgroundJob, Content, ContentPeer, ContentPlacement, ContentUsage, Followers, Reconciled,
-    ReferencedBlobs,
+    BackgroundJob, Content, ContentPeer, ContentPlacement, ContentUsage, Followers, Purpose, Reconciled,
+    ReferencedBlobs, SummaryReader,
 };
 
 use super::Mutation;
@@ -103,6 +103,10 @@ impl Content for MutatedContent {
 
     fn summary_for_scan(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
         self.inner.summary_for_scan(group, blob)
+    }
+
+    fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader {
+        self.inner.summaries(group, purpose)
     }
 
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {

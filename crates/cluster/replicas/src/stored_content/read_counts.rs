@@ -1,0 +1,70 @@
+//! Counts the reads of content and their time, for metrics.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// What a read fetches.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReadKind {
+    /// A piece of a body.
+    Body,
+    /// The summary of one message.
+    Summary,
+    /// A page of summaries.
+    Page,
+}
+
+/// The reads of a node since its start.
+#[derive(Default)]
+pub struct ReadCounts {
+    body: Total,
+    summary: Total,
+    page: Total,
+    page_hits: AtomicU64,
+}
+
+#[derive(Default)]
+struct Total {
+    reads: AtomicU64,
+    nanoseconds: AtomicU64,
+}
+
+impl ReadCounts {
+    /// Returns the number of reads of one kind.
+    pub fn reads(&self, kind: ReadKind) -> u64 {
+        self.total(kind).reads.load(Ordering::Relaxed)
+    }
+
+    /// Returns the time that they have taken.
+    pub fn time(&self, kind: ReadKind) -> Duration {
+        Duration::from_nanos(self.total(kind).nanoseconds.load(Ordering::Relaxed))
+    }
+
+    /// Returns the number of summaries that were found in pages.
+    pub fn page_hits(&self) -> u64 {
+        self.page_hits.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn measure<T>(&self, kind: ReadKind, read: impl FnOnce() -> T) -> T {
+        let (total, began) = (self.total(kind), Instant::now());
+        let result = read();
+        let nanoseconds = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        total.reads.fetch_add(1, Ordering::Relaxed);
+        total.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
+        result
+    }
+
+    pub(super) fn add_page_hits(&self, hits: usize) {
+        self.page_hits.fetch_add(hits as u64, Ordering::Relaxed);
+    }
+
+    fn total(&self, kind: ReadKind) -> &Total {
+        match kind {
+            ReadKind::Body => &self.body,
+            ReadKind::Summary => &self.summary,
+            ReadKind::Page => &self.page,
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Metrics of a storage node's reads of content.
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::Meter;
+use replicas::{ReadKind, StoredContent};
+
+const KINDS: [(ReadKind, &str); 3] = [
+    (ReadKind::Body, "body"),
+    (ReadKind::Summary, "summary"),
+    (ReadKind::Page, "page"),
+];
+
+/// Registers the metrics.
+pub fn observe(meter: &Meter, content: &StoredContent) {
+    let (counted, timed, paged) = (content.clone(), content.clone(), content.clone());
+    meter
+        .u64_observable_counter("facteur_content_reads")
+        .with_callback(move |observer| {
+            for (kind, name) in KINDS {
+                observer.observe(counted.read_counts().reads(kind), &[KeyValue::new("kind", name)]);
+            }
+        })
+        .build();
+    meter
+        .f64_observable_counter("facteur_content_read_time")
+        .with_callback(move |observer| {
+            for (kind, name) in KINDS {
+                let seconds = timed.read_counts().time(kind).as_secs_f64();
+                observer.observe(seconds, &[KeyValue::new("kind", name)]);
+            }
+        })
+        .build();
+    meter
+        .u64_observable_counter("facteur_summary_page_hits")
+        .with_callback(move |observer| observer.observe(paged.read_counts().page_hits(), &[]))
+        .build();
+}

@@ -1,0 +1,345 @@
+//! Walks many messages with their summaries, at any state of the caches.
+//!
+//! A scan alternates between two kinds of work. It passes the summaries that are in memory to its caller's step, in time slices. At the
+//! first that is not, it [loads](load) the next ones on the disk's share of the threads. So no thread that computes waits for a summary.
+
+mod load;
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use mailstore::message::MessageRecord;
+use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
+use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader};
+use throttle::{Wait, WaitLog};
+use tokio::time::{Instant, timeout};
+
+use crate::content::{Attempts, GroupContent, Missing};
+use crate::fair_pool::TimeSlice;
+use crate::store::AccountStore;
+
+/// This many messages are read without waiting for a turn, and from this many on, a page is worth reading or writing.
+pub const FEW_MESSAGES: usize = 8;
+
+/// A message that a scan visits. Those of a mailbox should ascend by UID, so that they share pages.
+#[derive(Clone, Copy, Debug)]
+pub struct Listed {
+    /// Its mailbox.
+    pub mailbox: MailboxId,
+    /// Its UID there.
+    pub uid: Uid,
+    /// Its body.
+    pub blob: BlobId,
+}
+
+impl Listed {
+    /// Returns the message of a record.
+    #[must_use]
+    pub fn of(mailbox: MailboxId, record: &MessageRecord) -> Self {
+        Self {
+            mailbox,
+            uid: record.uid,
+            blob: record.blob,
+        }
+    }
+}
+
+/// Splits records into batches of at most `count_max`, which is at least a page. No page is shared between two of them.
+pub fn in_whole_pages(
+    mut records: &[MessageRecord],
+    count_max: usize,
+) -> impl Iterator<Item = &[MessageRecord]> {
+    assert!(count_max >= PAGE_MESSAGES, "invariant: a batch holds a page");
+    std::iter::from_fn(move || {
+        let end = records.get(count_max).map_or(records.len(), |next| {
+            records.partition_point(|record| PageId::row_of(record.uid) < PageId::row_of(next.uid))
+        });
+        records.split_off(..end).filter(|batch| !batch.is_empty())
+    })
+}
+
+/// What a scan is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScanKind {
+    /// Its steps only copy summaries, of which every field is current.
+    Listing,
+    /// Its steps search or sort by summaries. For this and the following, a lost body reads as empty.
+    Headers,
+    /// Its steps also read bodies.
+    Bodies,
+    /// As `Headers`, for an administrator. All such scans together get the turns of one account, and they write no pages.
+    Background,
+}
+
+/// Computes something from the messages in a range.
+type Step<T> = Arc<dyn Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync>;
+
+/// A walk over messages.
+pub struct Scan<T> {
+    plan: Arc<Plan>,
+    step: Step<T>,
+    /// The first message that no step has covered.
+    next: usize,
+    loaded: Loaded,
+    attempts: Attempts,
+    /// The time that it has waited for the disk.
+    waited: Duration,
+}
+
+/// What does not change during a scan.
+struct Plan {
+    store: AccountStore,
+    owner: (GroupId, AccountId),
+    kind: ScanKind,
+    messages: Vec<Listed>,
+    reader: SummaryReader,
+}
+
+/// The summaries of the next messages. A step reads one that is `None` itself, and so learns why.
+type Loaded = VecDeque<Option<Bytes>>;
+
+/// What one time slice has achieved.
+struct Progress<T> {
+    results: Vec<T>,
+    next: usize,
+    loaded: Loaded,
+    /// A further step that has failed or missed content, with its end.
+    doubtful: Option<(Result<T, StoreError>, usize, Missing)>,
+}
+
+impl AccountStore {
+    /// Starts a scan, which calls `step` for consecutive ranges of the messages. If a step misses content, that is fetched from other
+    /// replicas or the bucket, and the step is repeated.
+    pub fn scan<T>(
+        &self,
+        owner: (GroupId, AccountId),
+        kind: ScanKind,
+        messages: Vec<Listed>,
+        step: impl Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync + 'static,
+    ) -> Scan<T> {
+        let purpose = if kind == ScanKind::Listing {
+            Purpose::Any
+        } else {
+            Purpose::Search
+        };
+        let plan = Plan {
+            store: self.clone(),
+            owner,
+            kind,
+            messages,
+            reader: self.content_store().summaries(owner.0, purpose),
+        };
+        Scan {
+            plan: Arc::new(plan),
+            step: Arc::new(step),
+            next: 0,
+            loaded: Loaded::new(),
+            attempts: Attempts::default(),
+            waited: Duration::ZERO,
+        }
+    }
+}
+
+impl<T: Send + 'static> Scan<T> {
+    /// Returns the results of all steps.
+    ///
+    /// # Errors
+    /// Those of a step, [`StoreError::OffloadUnavailable`] and [`StoreError::Overloaded`].
+    pub fn all(mut self) -> BoxFuture<'static, Result<Vec<T>, StoreError>> {
+        Box::pin(async move {
+            let mut results = Vec::new();
+            while self.next < self.plan.messages.len() {
+                results.append(&mut self.advance().await?);
+            }
+            Ok(results)
+        })
+    }
+
+    /// Returns the results of the first steps, as soon as there are any.
+    ///
+    /// # Errors
+    /// As [`all`](Self::all).
+    pub fn first(mut self) -> BoxFuture<'static, Result<Vec<T>, StoreError>> {
+        Box::pin(async move {
+            let mut results = Vec::new();
+            while results.is_empty() && self.next < self.plan.messages.len() {
+                results = self.advance().await?;
+            }
+            Ok(results)
+        })
+    }
+
+    /// Runs steps for one time slice, after loading summaries if necessary.
+    async fn advance(&mut self) -> Result<Vec<T>, StoreError> {
+        let plan = Arc::clone(&self.plan);
+        if self.loaded.is_empty() {
+            self.loaded = plan.prepare(self.next, &mut self.waited).await?;
+        }
+        let content = GroupContent::after(&plan.store, plan.owner, &self.attempts);
+        let (step, next, loaded) = (
+            Arc::clone(&self.step),
+            self.next,
+            std::mem::take(&mut self.loaded),
+        );
+        let planned = Arc::clone(&plan);
+        let work = move || planned.run_steps(&step, content, next, loaded);
+        let mut progress = match plan.kind {
+            ScanKind::Listing => plan.store.content_pool().run(work).await?,
+            ScanKind::Headers | ScanKind::Background => {
+                plan.store.search_pool().run(plan.payer(), work).await?
+            }
+            ScanKind::Bodies => plan.store.body_pool().run(plan.payer(), work).await?,
+        };
+        (self.next, self.loaded) = (progress.next, progress.loaded);
+        if let Some((result, end, missing)) = progress.doubtful {
+            let is_search = plan.kind != ScanKind::Listing;
+            if !plan
+                .store
+                .fetch_all(is_search, plan.owner, missing, &mut self.attempts)
+                .await?
+            {
+                progress.results.push(result?);
+                self.loaded.drain(..end - self.next);
+                self.next = end;
+            }
+        }
+        Ok(progress.results)
+    }
+}
+
+impl Plan {
+    /// Returns the account in whose turns the scan runs.
+    fn payer(&self) -> AccountId {
+        if self.kind == ScanKind::Background {
+            AccountId([0; 16])
+        } else {
+            self.owner.1
+        }
+    }
+
+    /// Returns summaries from the message at `next` on: at least one.
+    fn prepare<'a>(
+        &'a self,
+        next: usize,
+        waited: &'a mut Duration,
+    ) -> BoxFuture<'a, Result<Loaded, StoreError>> {
+        Box::pin(async move {
+            let rest = self.messages.get(next..).unwrap_or_default();
+            if self.kind == ScanKind::Listing && self.messages.len() <= FEW_MESSAGES {
+                return Ok(vec![None; rest.len()].into());
+            }
+            if let Some(summary) = rest.first().and_then(|first| self.reader.cached(first.blob)) {
+                return Ok([Some(summary.bytes)].into());
+            }
+            let (began, mut load) = (Instant::now(), std::pin::pin!(self.load(rest)));
+            // A scan counts once, as soon as all its waits together have become long.
+            let patience = WaitLog::LONG
+                .checked_sub(*waited)
+                .filter(|_| self.kind != ScanKind::Background);
+            let loaded = match patience {
+                Some(patience) => timeout(patience, &mut load)
+                    .await
+                    .inspect_err(|_| self.store.disk_waits().record(Wait::Long))
+                    .ok(),
+                None => None,
+            };
+            let loaded = match loaded {
+                Some(loaded) => loaded,
+                None => load.await,
+            };
+            *waited += began.elapsed();
+            loaded
+        })
+    }
+
+    /// Runs steps until the time slice is over, a summary is not in memory, or a step is doubtful. Blocks.
+    fn run_steps<T>(
+        &self,
+        step: &Step<T>,
+        mut content: GroupContent,
+        next: usize,
+        loaded: Loaded,
+    ) -> Progress<T> {
+        let slice = TimeSlice::begin();
+        let mut progress = Progress {
+            results: Vec::new(),
+            next,
+            loaded,
+            doubtful: None,
+        };
+        loop {
+            let count = self.hand_over(progress.next, &mut progress.loaded, &mut content.at_hand);
+            if count == 0 {
+                return progress;
+            }
+            let end = progress.next + count;
+            match (step(progress.next..end, &content), content.take_missing()) {
+                (Ok(result), missing) if missing.is_empty() => progress.results.push(result),
+                (result, missing) => {
+                    progress.doubtful = Some((result, end, missing));
+                    return progress;
+                }
+            }
+            progress.loaded.drain(..count);
+            progress.next = end;
+            if slice.is_over() {
+                return progress;
+            }
+        }
+    }
+
+    /// Extends the loaded summaries from memory, and puts those of one step at hand. Returns the number of its messages.
+    fn hand_over(&self, next: usize, loaded: &mut Loaded, at_hand: &mut AtHand) -> usize {
+        // A body can take a whole time slice, and a summary takes less than looking at the clock.
+        let count_max = if self.kind == ScanKind::Bodies {
+            1
+        } else {
+            PAGE_MESSAGES
+        };
+        let messages = self
+            .messages
+            .get(next..)
+            .unwrap_or_default()
+            .iter()
+            .take(count_max);
+        let others = messages.clone().skip(loaded.len());
+        loaded.extend(others.map_while(|message| Some(Some(self.reader.cached(message.blob)?.bytes))));
+        at_hand.summaries.clear();
+        let summaries = messages.zip(&*loaded);
+        at_hand
+            .summaries
+            .extend(summaries.filter_map(|(message, summary)| Some((message.blob, summary.clone()?))));
+        at_hand.are_current = self.kind == ScanKind::Listing;
+        loaded.len().min(count_max)
+    }
+}
+
+/// The summaries of one step.
+#[derive(Default)]
+pub(crate) struct AtHand {
+    summaries: Vec<(BlobId, Bytes)>,
+    are_current: bool,
+    /// The position of the last one that was asked for. Steps ask in order.
+    cursor: AtomicUsize,
+}
+
+impl AtHand {
+    /// Returns a summary in which everything but the preview is current.
+    pub(crate) fn any(&self, blob: BlobId) -> Option<Bytes> {
+        let (cursor, count) = (self.cursor.load(Ordering::Relaxed), self.summaries.len());
+        let mut positions = (cursor..count).chain(0..cursor.min(count));
+        let position = positions.find(|position| self.summaries[*position].0 == blob)?;
+        self.cursor.store(position, Ordering::Relaxed);
+        Some(self.summaries[position].1.clone())
+    }
+
+    /// Returns a summary in which every field is current.
+    pub(crate) fn current(&self, blob: BlobId) -> Option<Bytes> {
+        self.are_current.then(|| self.any(blob))?
+    }
+}

@@ -1,0 +1,186 @@
+//! A server on a file system of its own, whose operations are counted.
+
+use std::fs::{self, File};
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::{Advice, fadvise, major, minor, syncfs};
+
+use super::Options;
+use super::visits::Visit;
+use crate::comparison::variant::{PASSWORD_HASH, account, lift_limits};
+use crate::disk::{Disk, FileSystem};
+use crate::dovecot::{Dovecot, DovecotOptions};
+use crate::figures::cgroup::Cgroup;
+use crate::network::Party;
+use crate::ports::free_address;
+use crate::server::{Access, PASSWORD};
+use crate::sync_faults::{Reads, SyncFaults};
+use crate::{Server, ServerOptions, usage, wait};
+
+const DISK_MIB: u64 = 16 * 1024;
+/// Longer than the pauses between the checks that follow a start.
+const QUIET_TIME: Duration = Duration::from_millis(1_500);
+
+/// A server and its disk. The fields are dropped in this order.
+pub(super) struct Site {
+    server: Running,
+    limit: Option<Cgroup>,
+    disk: Disk,
+    /// The disk's `MAJOR:MINOR`.
+    device: String,
+    pub(super) jmap: SocketAddr,
+}
+
+enum Running {
+    Facteur(Box<Server>, SyncFaults),
+    Dovecot(Box<Dovecot>),
+}
+
+/// Operations of the block device.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Counts {
+    pub(super) reads: u64,
+    pub(super) read_bytes: u64,
+    pub(super) writes: u64,
+    pub(super) flushes: u64,
+}
+
+impl Site {
+    pub(super) fn facteur(options: &Options, program: &Path, engine: &str) -> Self {
+        Self::start(|mount, jmap| {
+            let faults = SyncFaults::build();
+            let settings = lift_limits(ServerOptions::default())
+                .program(program)
+                .data(&mount.join("data"))
+                .set("storage", "engine", &format!("{engine:?}"))
+                .set("jmap", "http", &format!("[\"{jmap}\"]"));
+            let server = Server::start_with(faults.configure(Party::Node(0), settings));
+            for number in 0..options.accounts {
+                server.add_account(&account(number.into()), PASSWORD, &[]);
+            }
+            Running::Facteur(Box::new(server), faults)
+        })
+    }
+
+    pub(super) fn dovecot(options: &Options) -> Self {
+        Self::start(|mount, _| {
+            fs::set_permissions(mount, fs::Permissions::from_mode(0o777)).expect("a writable mount");
+            let mount = mount.display();
+            Running::Dovecot(Box::new(Dovecot::start(&DovecotOptions {
+                accounts: (0..options.accounts.into()).map(account).collect(),
+                password: PASSWORD_HASH.to_owned(),
+                settings: format!("mail_location = sdbox:{mount}/%u\nmail_fsync = always\n"),
+                script: None,
+            })))
+        })
+    }
+
+    fn start(server: impl FnOnce(&Path, SocketAddr) -> Running) -> Self {
+        let (disk, jmap) = (Disk::make(FileSystem::Ext4, DISK_MIB), free_address());
+        let device = fs::metadata(disk.path()).expect("a mount").dev();
+        let device = format!("{}:{}", major(device), minor(device));
+        fs::write(format!("/sys/dev/block/{device}/queue/read_ahead_kb"), "128").expect("a loop device");
+        Self {
+            server: server(disk.path(), jmap),
+            limit: None,
+            disk,
+            device,
+            jmap,
+        }
+    }
+
+    pub(super) fn access(&self) -> &Access {
+        match &self.server {
+            Running::Facteur(server, _) => server.access(),
+            Running::Dovecot(server) => server.access(),
+        }
+    }
+
+    pub(super) fn offers(&self, visit: Visit) -> bool {
+        visit != Visit::Jmap || matches!(self.server, Running::Facteur(..))
+    }
+
+    pub(super) fn can_delay_reads(&self) -> bool {
+        matches!(self.server, Running::Facteur(..))
+    }
+
+    pub(super) fn set_reads(&self, reads: Reads) {
+        if let Running::Facteur(_, faults) = &self.server {
+            faults.set_reads(0, reads);
+        }
+    }
+
+    /// Returns the space of the mail and what is derived from it, without Facteur's log and tables.
+    pub(super) fn used_bytes(&self) -> u64 {
+        match &self.server {
+            Running::Facteur(server, _) => usage::disk_bytes(&server.data().join("blobs")),
+            Running::Dovecot(_) => usage::disk_bytes(self.disk.path()),
+        }
+    }
+
+    /// Restarts the server, and then evicts its files, since a start reads some. It may then read this often a second.
+    pub(super) fn cool(&mut self, reads_max: Option<u32>) -> io::Result<()> {
+        let pid = match &mut self.server {
+            Running::Facteur(server, _) => {
+                server.stop();
+                server.restart();
+                server.pid()
+            }
+            Running::Dovecot(server) => {
+                server.restart();
+                server.pid()
+            }
+        };
+        syncfs(File::open(self.disk.path())?)?;
+        evict(self.disk.path())?;
+        // The checks after a start are not the cost of a visit.
+        while self.count(|_| wait::pass(QUIET_TIME)).1.reads > 0 {}
+        evict(self.disk.path())?;
+        self.limit = None;
+        if let Some(reads) = reads_max {
+            let limit = Cgroup::with_reads(&self.device, reads).map_err(io::Error::other)?;
+            fs::write(self.limit.insert(limit).processes(), pid.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the result of `work`, and the operations that the disk has done meanwhile.
+    pub(super) fn count<T>(&self, work: impl FnOnce(&Self) -> T) -> (T, Counts) {
+        let statistics = || -> Vec<u64> {
+            let text =
+                fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device)).expect("a block device");
+            text.split_whitespace()
+                .map(|field| field.parse().expect("a number"))
+                .collect()
+        };
+        let (before, result, after) = (statistics(), work(self), statistics());
+        // The fields are described in the kernel's `Documentation/block/stat.rst`.
+        let field = |index: usize| after[index] - before[index];
+        let counts = Counts {
+            reads: field(0),
+            read_bytes: 512 * field(2),
+            writes: field(4),
+            flushes: field(15),
+        };
+        (result, counts)
+    }
+}
+
+/// Drops the files below a directory from the kernel's cache. Their names and inodes stay, which favours a server with many files.
+fn evict(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            evict(&entry.path())?;
+        } else if entry.file_type()?.is_file()
+            && let Ok(file) = File::open(entry.path())
+        {
+            fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+    }
+    Ok(())
+}
