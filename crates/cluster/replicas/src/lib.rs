@@ -26,7 +26,7 @@ pub use content::{Content, ContentUsage, Reconciled, ReferencedBlobs};
 pub use controller::{Controller, ControllerOptions};
 pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
-pub use pool::Pool;
+pub use pool::{Pool, independently};
 pub use replicas::{
     Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks,
     Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext,

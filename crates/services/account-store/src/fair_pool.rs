@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use mailstore::{AccountId, StoreError};
-use replicas::Pool;
+use replicas::{Pool, independently};
 use router::AccountTurns;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -60,14 +61,22 @@ impl FairPool {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let turn = self.turns.take(account).await;
-        let thread = Arc::clone(&self.threads).acquire_owned().await;
+        let (pool, turns, threads) = (self.pool.clone(), self.turns.clone(), Arc::clone(&self.threads));
+        let mut admission =
+            Box::pin(async move { (turns.take(account).await, threads.acquire_owned().await) });
         // The work continues if its caller is cancelled, so it holds the turn itself.
-        let in_turn = move || {
-            let _held = (turn, thread);
-            work()
+        let in_turn = |held| {
+            move || {
+                let _held = held;
+                work()
+            }
         };
-        self.pool.run(in_turn).await
+        match futures::poll!(&mut admission) {
+            Poll::Ready(held) => pool.run(in_turn(held)).await,
+            Poll::Pending => {
+                independently(Box::pin(async move { pool.run(in_turn(admission.await)).await })).await
+            }
+        }
     }
 
     /// Runs blocking work for each item, on several threads and in time slices. Returns the results in order.
@@ -121,9 +130,28 @@ fn take_items<I, T>(items: &[I], work: &impl Fn(&I) -> T, next: &AtomicUsize) ->
 mod tests {
     use std::sync::Barrier;
 
+    use futures::FutureExt;
     use replicas::BlockingWork;
 
     use super::*;
+
+    #[tokio::test]
+    async fn waiters_that_nobody_polls_keep_neither_turns_nor_threads() {
+        let pool = FairPool::new(Pool::new(BlockingWork::Threads, 32, 0), THREADS_MIN, 2);
+        let gate = Arc::new(parking_lot::RwLock::new(()));
+        let mut neglected = Vec::new();
+        {
+            let _closed = gate.write();
+            for account in [1, 1, 1, 2, 3, 4, 5, 6] {
+                let gate = Arc::clone(&gate);
+                let mut job = Box::pin(pool.run(AccountId([account; 16]), move || drop(gate.read())));
+                assert!((&mut job).now_or_never().is_none());
+                neglected.push(job);
+            }
+        }
+        assert_eq!(pool.run(AccountId([1; 16]), || ()).await, Ok(()));
+        assert!(try_join_all(neglected).await.is_ok());
+    }
 
     #[tokio::test]
     async fn items_are_worked_on_concurrently_and_returned_in_order() {

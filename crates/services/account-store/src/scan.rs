@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
-use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader};
+use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently};
 use throttle::{Wait, WaitLog};
 use tokio::time::{Instant, timeout};
 
@@ -178,7 +178,7 @@ impl<T: Send + 'static> Scan<T> {
     async fn advance(&mut self) -> Result<Vec<T>, StoreError> {
         let plan = Arc::clone(&self.plan);
         if self.loaded.is_empty() {
-            self.loaded = plan.prepare(self.next, &mut self.waited).await?;
+            (self.loaded, self.waited) = plan.prepare(self.next, self.waited).await?;
         }
         let content = GroupContent::after(&plan.store, plan.owner, &self.attempts);
         let (step, next, loaded) = (
@@ -222,39 +222,32 @@ impl Plan {
         }
     }
 
-    /// Returns summaries from the message at `next` on: at least one.
-    fn prepare<'a>(
-        &'a self,
+    /// Returns summaries from the message at `next` on, at least one, and the time that the scan has then waited for the disk.
+    fn prepare(
+        self: &Arc<Self>,
         next: usize,
-        waited: &'a mut Duration,
-    ) -> BoxFuture<'a, Result<Loaded, StoreError>> {
-        Box::pin(async move {
-            let rest = self.messages.get(next..).unwrap_or_default();
-            if self.kind == ScanKind::Listing && self.messages.len() <= FEW_MESSAGES {
-                return Ok(vec![None; rest.len()].into());
+        waited: Duration,
+    ) -> BoxFuture<'static, Result<(Loaded, Duration), StoreError>> {
+        let plan = Arc::clone(self);
+        // The time for which a slow client does not poll the scan is no wait for the disk.
+        independently(Box::pin(async move {
+            let rest = plan.messages.get(next..).unwrap_or_default();
+            if plan.kind == ScanKind::Listing && plan.messages.len() <= FEW_MESSAGES {
+                return Ok((vec![None; rest.len()].into(), waited));
             }
-            if let Some(summary) = rest.first().and_then(|first| self.reader.cached(first.blob)) {
-                return Ok([Some(summary.bytes)].into());
+            if let Some(summary) = rest.first().and_then(|first| plan.reader.cached(first.blob)) {
+                return Ok(([Some(summary.bytes)].into(), waited));
             }
-            let (began, mut load) = (Instant::now(), std::pin::pin!(self.load(rest)));
+            let (began, mut load) = (Instant::now(), std::pin::pin!(plan.load(rest)));
             // A scan counts once, as soon as all its waits together have become long.
-            let patience = WaitLog::LONG
-                .checked_sub(*waited)
-                .filter(|_| self.kind != ScanKind::Background);
-            let loaded = match patience {
-                Some(patience) => timeout(patience, &mut load)
-                    .await
-                    .inspect_err(|_| self.store.disk_waits().record(Wait::Long))
-                    .ok(),
-                None => None,
-            };
-            let loaded = match loaded {
-                Some(loaded) => loaded,
-                None => load.await,
-            };
-            *waited += began.elapsed();
-            loaded
-        })
+            if plan.kind != ScanKind::Background && waited < WaitLog::LONG {
+                match timeout(WaitLog::LONG.saturating_sub(waited), &mut load).await {
+                    Ok(loaded) => return Ok((loaded?, waited + began.elapsed())),
+                    Err(_) => plan.store.disk_waits().record(Wait::Long),
+                }
+            }
+            Ok((load.await?, waited + began.elapsed()))
+        }))
     }
 
     /// Runs steps until the time slice is over, a summary is not in memory, or a step is doubtful. Blocks.

@@ -34,7 +34,7 @@ struct Reading {
 /// The result of a scrub step.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScrubStep {
-    /// Bytes read, plus a small overhead per blob so that empty blobs count.
+    /// Bytes read of blobs and summaries, plus a small overhead per blob so that empty blobs count.
     pub bytes: u64,
     /// Number of blobs that were read completely and are intact.
     pub intact: u64,
@@ -97,7 +97,7 @@ impl Scrub {
         };
         self.after = Some(key);
         step.bytes += RECORD_HEADER_BYTES as u64;
-        match self.open(key) {
+        match self.open(key, step) {
             Ok(reading) => self.reading = Some(reading),
             Err(Error::Corrupt { .. }) => step.corrupt.push(key),
             // Removed concurrently: nothing to report.
@@ -107,10 +107,10 @@ impl Scrub {
         Ok(true)
     }
 
-    fn open(&self, key: Key) -> Result<Reading> {
+    fn open(&self, key: Key, step: &mut ScrubStep) -> Result<Reading> {
         let reader = BlobReader::open(Arc::clone(&self.shared), key, 0..u64::MAX)?;
         // Reading a corrupt summary drops it; it is recomputed on demand.
-        read_summary(&self.shared, key)?;
+        step.bytes += read_summary(&self.shared, key)?.map_or(0, |summary| summary.bytes.len() as u64);
         Ok(Reading {
             reader,
             hasher: Box::default(),

@@ -4,6 +4,8 @@
 //! when a reader has paid that once. It is derived, local to this node, and not synced. Its entries are found by blob ID, so it can lack
 //! some but is never stale.
 //!
+//! Where a mailbox has few messages left among those UIDs, they share a [wider](PageId::wider) page.
+//!
 //! A page is stored as the summary of an *anchor*: a tiny blob that spells the page's ID. The anchors of a mail group have a group of
 //! the blob store to themselves, so they change neither its size nor its list of blobs. Released versions take that group for one that
 //! has left the node, and delete it.
@@ -36,6 +38,8 @@ const PAGE_LIFETIME_SECONDS: u64 = 90 * 24 * 3600;
 pub struct PageId {
     account: AccountId,
     mailbox: MailboxId,
+    /// It covers [`PAGE_MESSAGES`] times eight to this power of UIDs.
+    level: u8,
     row: usize,
 }
 
@@ -46,7 +50,18 @@ impl PageId {
         Self {
             account,
             mailbox,
+            level: 0,
             row: Self::row_of(uid),
+        }
+    }
+
+    /// Returns the page that covers the UIDs of this one and of seven neighbours. It holds no more entries than any other.
+    #[must_use]
+    pub fn wider(self) -> Self {
+        Self {
+            level: self.level + 1,
+            row: self.row / 8,
+            ..self
         }
     }
 
@@ -58,7 +73,7 @@ impl PageId {
 
     fn anchor(self) -> Vec<u8> {
         let (mailbox, row) = (self.mailbox.0.to_le_bytes(), (self.row as u64).to_le_bytes());
-        [&self.account.0[..], &mailbox, &row].concat()
+        [&self.account.0[..], &mailbox, &[self.level], &row].concat()
     }
 }
 
@@ -77,6 +92,14 @@ impl StoredContent {
     /// Returns the entries of a page. A missing or unreadable page has none. Blocks.
     fn read_entries(&self, group: GroupId, page: PageId) -> Vec<format::Entry> {
         let anchor = blobstore::BlobId::of(&page.anchor());
+        if self
+            .inner
+            .store
+            .contains(page_group(group), &anchor)
+            .is_ok_and(|has| !has)
+        {
+            return Vec::new();
+        }
         let read = || self.inner.store.summary(page_group(group), &anchor);
         match self.inner.reads.measure(ReadKind::Page, read) {
             Ok(Some(page)) if page.version == PAGE_VERSION => format::decode(&page.bytes).unwrap_or_default(),

@@ -9,7 +9,9 @@ use super::{FEW_MESSAGES, Listed, Loaded, Plan, ScanKind};
 
 /// A load looks at the pages of about this many messages, and reads those together.
 const MESSAGES: usize = 4 * PAGE_MESSAGES;
-/// It ends with the page in which it has this many single reads, so that a client on a slow disk sees progress.
+/// How often a page is widened for a mailbox that has lost most of its messages. The widest has 32,768 UIDs.
+const WIDENINGS: usize = 3;
+/// A load ends with the page in which it has this many single reads, so that a client on a slow disk sees progress.
 const MISSES: usize = PAGE_MESSAGES / 2;
 /// It also ends when the single reads have this size. A summary grows with the message's parts and addresses.
 const MISSED_BYTES: usize = 4 * 1024 * 1024;
@@ -20,6 +22,10 @@ struct Row {
     messages: Vec<(BlobId, Option<VersionedSummary>)>,
     /// How many of them are too large for the page.
     omitted: usize,
+    /// Whether the page had any of them.
+    has_page: bool,
+    /// Whether later UIDs are known to exist, so that no message will join these.
+    is_closed: bool,
 }
 
 impl Row {
@@ -31,6 +37,34 @@ impl Row {
     fn is_worth_a_page(&self) -> bool {
         self.misses().count() >= FEW_MESSAGES
     }
+
+    /// Returns whether the page should be written after this many single reads. One that still grows is not written for each arrival.
+    fn is_due(&self, read: usize) -> bool {
+        let lacking_min = if self.has_page && self.is_closed {
+            1
+        } else {
+            FEW_MESSAGES
+        };
+        read >= self.omitted + lacking_min
+    }
+}
+
+/// Moves rows with few messages to the next wider page, and joins those that are then neighbours in one.
+fn widened(rows: Vec<Row>) -> Vec<Row> {
+    let mut joined = Vec::<Row>::with_capacity(rows.len());
+    for mut row in rows {
+        if row.messages.len() < FEW_MESSAGES {
+            row.page = row.page.wider();
+        }
+        match joined.last_mut().filter(|last| last.page == row.page) {
+            Some(last) => {
+                last.messages.append(&mut row.messages);
+                last.is_closed = row.is_closed;
+            }
+            None => joined.push(row),
+        }
+    }
+    joined
 }
 
 impl Plan {
@@ -59,7 +93,7 @@ impl Plan {
                 }
                 loaded.push_back(summary.as_ref().map(|summary| summary.bytes.clone()));
             }
-            if found >= row.omitted + FEW_MESSAGES && self.kind != ScanKind::Background {
+            if row.is_due(found) && self.kind != ScanKind::Background {
                 let summaries = row
                     .messages
                     .into_iter()
@@ -78,22 +112,25 @@ impl Plan {
         let page_of = |message: &Listed| PageId::of(self.owner.1, message.mailbox, message.uid);
         let (mut rows, mut count) = (Vec::new(), 0);
         for row in messages.chunk_by(|one, other| page_of(one) == page_of(other)) {
-            rows.extend(row.first().map(|first| {
+            count += row.len();
+            rows.extend(row.last().map(|last| {
                 Row {
-                    page: page_of(first),
+                    page: page_of(last),
                     messages: row
                         .iter()
                         .map(|message| (message.blob, self.reader.cached(message.blob)))
                         .collect(),
                     omitted: 0,
+                    has_page: false,
+                    is_closed: count < messages.len()
+                        || (last.uid.get() as usize).is_multiple_of(PAGE_MESSAGES),
                 }
             }));
-            count += row.len();
             if count >= MESSAGES {
                 break;
             }
         }
-        rows
+        (0..WIDENINGS).fold(rows, |rows, _| widened(rows))
     }
 
     async fn read_pages(&self, rows: &mut [Row]) -> Result<(), StoreError> {
@@ -108,6 +145,7 @@ impl Plan {
             .await?;
         for (row, hits) in rows.into_iter().zip(pages) {
             row.omitted = hits.omitted;
+            row.has_page = hits.summaries.iter().any(Option::is_some);
             let misses = row.messages.iter_mut().filter(|(_, summary)| summary.is_none());
             for ((_, summary), found) in misses.zip(hits.summaries) {
                 *summary = found;

@@ -13,6 +13,7 @@ use mailstore::ports::BoxStream;
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket, TicketMessage};
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
+use replicas::independently;
 
 /// Size of one content chunk.
 pub const CHUNK_BYTES: u32 = 64 * 1024;
@@ -312,8 +313,7 @@ async fn read_portion(
     let mut fetched = None;
     loop {
         let rest = parts.get(chunks.len()..).unwrap_or_default();
-        let read = Box::pin(read_parts(&store, owner, rest, policy, lane));
-        let read = store.disk_waits().watch(read).await;
+        let read = read_parts(&store, owner, rest, policy, lane).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
         let Some(failure) = failure else {
@@ -359,9 +359,20 @@ async fn read_parts(
     if failure.is_some() || chunks.len() == parts.len() {
         return Ok((chunks, failure));
     }
-    let (reader, rest) = (store.clone(), parts.get(chunks.len()..).unwrap_or_default());
-    let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
-    for read in store.disk_pool().run_each(owner.1, rest.to_vec(), read).await? {
+    let (store, rest) = (
+        store.clone(),
+        parts.get(chunks.len()..).unwrap_or_default().to_vec(),
+    );
+    // The time for which a slow client does not poll the stream is no wait for the disk.
+    let others = independently(Box::pin(async move {
+        let reader = store.clone();
+        let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
+        store
+            .disk_waits()
+            .watch(store.disk_pool().run_each(owner.1, rest, read))
+            .await
+    }));
+    for read in others.await? {
         match read {
             Ok(chunk) => chunks.push(chunk),
             Err(error) => return Ok((chunks, Some(error))),

@@ -197,7 +197,8 @@ async fn deleted_mail_is_listed_from_pages() {
 async fn new_mail_joins_its_page_once_that_pays() {
     let mut world = world_with(1, numbered(20)).await;
     let mut arrivals = numbered(64).skip(20);
-    for (added, single_reads) in [(0, 20), (7, 7), (1, 8), (0, 0)] {
+    // The last few of a page join it when it is complete.
+    for (added, single_reads) in [(0, 20), (7, 7), (1, 8), (0, 0), (33, 33), (2, 2), (1, 3), (0, 0)] {
         let mut session = session(&world).await;
         for message in arrivals.by_ref().take(added) {
             session
@@ -210,6 +211,27 @@ async fn new_mail_joins_its_page_once_that_pays() {
             reads(&world, ReadKind::Summary),
             single_reads,
             "after {added} more"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn thinned_folder_has_wider_pages() {
+    for (gap, pages) in [(12, 3), (100, 1)] {
+        let mut world = world_with(1, numbered(1_200)).await;
+        let mut client = in_inbox(&world).await;
+        let kept = Vec::from_iter((1..=1_200).step_by(gap).map(|uid| uid.to_string())).join(",");
+        client.ok("STORE 1:* +FLAGS.SILENT (\\Deleted)").await;
+        client
+            .ok(&format!("STORE {kept} -FLAGS.SILENT (\\Deleted)"))
+            .await;
+        client.ok("EXPUNGE").await;
+        let first = restart(&mut world).await.ok("FETCH 1:* (ENVELOPE)").await;
+        assert_eq!(restart(&mut world).await.ok("FETCH 1:* (ENVELOPE)").await, first);
+        let [singles, read_pages] = [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind));
+        assert!(
+            singles < 8 && read_pages <= 2 * pages,
+            "every {gap}th: {singles} and {read_pages}"
         );
     }
 }

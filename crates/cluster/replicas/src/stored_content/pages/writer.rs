@@ -123,7 +123,7 @@ impl StoredContent {
         if entries.is_empty() {
             return Ok(());
         }
-        // The newest come first, so the entries that fall off are those of an earlier use of these UIDs.
+        // The newest come first, so the entries that fall off have long been unwanted, or are of an earlier use of these UIDs.
         entries.append(&mut stored);
         entries.truncate(PAGE_MESSAGES);
         let store = &self.inner.store;

@@ -64,6 +64,17 @@ async fn change(world: &World, client: &mut ImapClient, model: &mut Model, rando
             messages.clear();
             Vec::new()
         }
+        3 if random.chance(50) => {
+            let gone = Vec::from_iter(
+                range
+                    .clone()
+                    .filter(|position| position == &range.start || position % 11 > 0),
+            );
+            let set = Vec::from_iter(gone.iter().map(|position| (position + 1).to_string())).join(",");
+            client.ok(&format!("MOVE {set} {other}")).await;
+            let moved = Vec::from_iter(gone.iter().rev().map(|position| messages.remove(*position)));
+            moved.into_iter().rev().collect()
+        }
         _ => {
             client.ok(&format!("STORE {set} +FLAGS.SILENT (\\Deleted)")).await;
             client.ok("EXPUNGE").await;
