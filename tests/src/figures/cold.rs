@@ -148,19 +148,21 @@ fn measure_row(site: &mut Site, visit: Visit, account: usize, report: Report<'_>
     Ok(())
 }
 
-/// Times the work of bystanders while a crowd opens its folders for the first time on hard disks.
+/// Times the work of bystanders while a crowd sorts and lists its folders for the first time on hard disks.
 fn measure_crowd(site: &mut Site, crowd: std::ops::Range<usize>, report: Report<'_>) -> io::Result<()> {
     site.cool(Some(RAID_READS))?;
     let stored = site.used_bytes();
     let mut waiting = Vec::new();
-    for number in crowd {
-        waiting.push(visits::in_inbox(site, number)?);
+    for number in crowd.clone() {
+        for command in [visits::SORT, "UID FETCH 1:* (ENVELOPE)"] {
+            waiting.push((visits::in_inbox(site, number)?, command));
+        }
     }
     let mut sorter = visits::in_inbox(site, 0)?;
-    let messages = sorter.count("INBOX") * waiting.len() as u64;
+    let messages = sorter.count("INBOX") * crowd.len() as u64;
     let times = std::thread::scope(|scope| {
-        for (number, client) in waiting.iter_mut().enumerate() {
-            scope.spawn(move || open_folder(client, number));
+        for (client, command) in &mut waiting {
+            scope.spawn(move || open_folder(client, command));
         }
         wait::pass(Duration::from_secs(2));
         let (read, reading) = timed(|| Visit::Read.run(site, 3));
@@ -171,7 +173,7 @@ fn measure_crowd(site: &mut Site, crowd: std::ops::Range<usize>, report: Report<
         .zip(times)
     {
         report.figure(
-            format!("{name} beside {} first visits", waiting.len()),
+            format!("{name} beside {} first visits", crowd.len()),
             format!("{time:.2?}"),
             "under 1 s",
         );
@@ -187,12 +189,7 @@ fn measure_crowd(site: &mut Site, crowd: std::ops::Range<usize>, report: Report<
     Ok(())
 }
 
-fn open_folder(client: &mut Imap, number: usize) {
-    let command = if number.is_multiple_of(2) {
-        visits::SORT
-    } else {
-        "UID FETCH 1:* (ENVELOPE)"
-    };
+fn open_folder(client: &mut Imap, command: &str) {
     let tag = client.begin(command).expect("a connection");
     // The crowd may take longer than a client of the tests waits.
     while !client
