@@ -686,9 +686,9 @@ groups:
         expr: >-
           predict_linear(facteur_disk_bytes{kind="free"}[1h], 4 * 3600)
           < ignoring (kind) facteur_disk_bytes{kind="reserve"}
-          unless on (namespace, job, instance) (
+          unless on (namespace, job, instance, directory) (
             facteur_disk_bytes{kind="free"} - ignoring (kind) facteur_disk_bytes{kind="reserve"}
-            > 0.1 * facteur_disk_capacity_bytes
+            > ignoring (directory) group_left () 0.1 * facteur_disk_capacity_bytes
             and on (namespace, job) max_over_time(facteur_layout_changes[1h]) > 0
           )
           unless on (namespace, job, instance) instance:facteur_process:silent

@@ -1,9 +1,11 @@
 //! Loop-mounted disks that can lose power and fill up.
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, major, minor, statvfs};
 
 use crate::{Program, Scratch};
 
@@ -22,6 +24,19 @@ pub struct Disk {
     image: PathBuf,
     mount: PathBuf,
     _scratch: Scratch,
+}
+
+/// Operations of the block device.
+#[derive(Clone, Copy, Debug)]
+pub struct Counts {
+    /// Reads, after the kernel has merged them.
+    pub reads: u64,
+    /// Their size.
+    pub read_bytes: u64,
+    /// Writes.
+    pub writes: u64,
+    /// Flushes of its cache.
+    pub flushes: u64,
 }
 
 impl Disk {
@@ -86,6 +101,52 @@ impl Disk {
         fadvise(&image, 0, None, Advice::DontNeed).expect("an evicted image");
     }
 
+    /// Returns its `MAJOR:MINOR`.
+    ///
+    /// # Panics
+    /// If it is not mounted.
+    #[must_use]
+    pub fn device(&self) -> String {
+        let device = fs::metadata(&self.mount).expect("a mount").dev();
+        format!("{}:{}", major(device), minor(device))
+    }
+
+    /// Gives it the usual read-ahead of 128 KiB, whatever this machine's default is.
+    ///
+    /// # Panics
+    /// If that fails.
+    pub fn limit_read_ahead(&self) {
+        fs::write(
+            format!("/sys/dev/block/{}/queue/read_ahead_kb", self.device()),
+            "128",
+        )
+        .expect("a loop device");
+    }
+
+    /// Returns the result of `work`, and the operations that the disk has done meanwhile.
+    ///
+    /// # Panics
+    /// If they cannot be read.
+    pub fn count<T>(&self, work: impl FnOnce() -> T) -> (T, Counts) {
+        let statistics = || -> Vec<u64> {
+            let text =
+                fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device())).expect("a block device");
+            text.split_whitespace()
+                .map(|field| field.parse().expect("a number"))
+                .collect()
+        };
+        let (before, result, after) = (statistics(), work(), statistics());
+        // The fields are described in the kernel's `Documentation/block/stat.rst`.
+        let field = |index: usize| after[index] - before[index];
+        let counts = Counts {
+            reads: field(0),
+            read_bytes: 512 * field(2),
+            writes: field(4),
+            flushes: field(15),
+        };
+        (result, counts)
+    }
+
     /// Returns its free space.
     ///
     /// # Panics
@@ -123,6 +184,24 @@ impl Drop for Disk {
         let unmount = Program::new("umount").arguments(["-l"]).arguments([&self.mount]);
         drop(unmount.run());
     }
+}
+
+/// Drops the files below a directory from the kernel's cache. Their names and inodes stay, which favours a server with many files.
+///
+/// # Errors
+/// If a directory cannot be read.
+pub fn evict(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            evict(&entry.path())?;
+        } else if entry.file_type()?.is_file()
+            && let Ok(file) = File::open(entry.path())
+        {
+            fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+    }
+    Ok(())
 }
 
 /// Allocates `length` bytes, or as many as fit: not all of the reported free space can be allocated.

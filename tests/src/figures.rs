@@ -11,12 +11,14 @@
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 //! [`backlog`] measures them beside busy deliveries, and [`wave`] follows idle sessions through an outage.
 //! [`writes`] measures the bytes that a delivery writes, and [`cold`] the disk operations of accounts that are not in memory.
+//! [`background`] measures cold reads beside a refill and a first backup.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
 //! [`filling`] measures how full unequal disks get, and [`splits`] follows a cluster that only gains machines.
 //! [`jmap`] measures JMAP on a large account.
 //! [`sites`] measures the lag of a second site, and APPEND while its link is stalled.
 
 pub mod appends;
+pub mod background;
 pub mod backlog;
 pub mod capacity;
 mod cgroup;

@@ -55,8 +55,8 @@ SIGNS = (
     Sign(
         "disk at reserve",
         "instance",
-        f'sum by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="free"}})'
-        f' < sum by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="reserve"}})'
+        f'min by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="free"}}'
+        ' < ignoring (kind) facteur_disk_bytes{$cluster, kind="reserve"})'
         f" unless on (instance) {SILENT}",
     ),
     Sign(

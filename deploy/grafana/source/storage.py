@@ -10,9 +10,13 @@ def each(metric: str, labels: str = "") -> Query:
 
 
 def free_above_reserve() -> str:
-    """Returns the free space above the reserve on each disk."""
-    free = f'sum by ({PROCESS}) (facteur_disk_bytes{{$where, kind="free"}})'
-    return f'{free} - sum by ({PROCESS}) (facteur_disk_bytes{{$where, kind="reserve"}})'
+    """Returns the free space above the reserve on each node's fullest disk."""
+    return above_reserve('facteur_disk_bytes{$where, kind="free"}')
+
+
+def above_reserve(free: str) -> str:
+    """Returns by how much this free space exceeds the reserve, on each node's disk with the least."""
+    return f'min by ({PROCESS}) ({free} - ignoring (kind) facteur_disk_bytes{{$where, kind="reserve"}})'
 
 
 def mean_read_time() -> str:
@@ -249,6 +253,14 @@ READS = Row(
             width=12,
             runbooks=("UsersWaiting",),
         ),
+        Panel(
+            "Background work that yields the disk",
+            "The share of the time for which each kind of work pauses, on the node where that is largest. It pauses "
+            "while users' reads or writes are slow, and then takes at least four times as long.",
+            (Query("max by (work) (rate(facteur_disk_yield_time_seconds_total{$where}[$__rate_interval]))", "{{work}}"),),
+            unit=Unit.SHARE,
+            width=24,
+        ),
     ),
 )
 
@@ -297,8 +309,7 @@ DISKS = Row(
             "replicas or slots have moved in that hour and a tenth of the capacity is still free.",
             (
                 Query(
-                    'sum by (instance, pod) (predict_linear(facteur_disk_bytes{$where, kind="free"}[1h], 4 * 3600))'
-                    ' - sum by (instance, pod) (facteur_disk_bytes{$where, kind="reserve"})',
+                    above_reserve('predict_linear(facteur_disk_bytes{$where, kind="free"}[1h], 4 * 3600)'),
                     PROCESS_LEGEND,
                 ),
             ),

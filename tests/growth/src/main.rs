@@ -3,11 +3,12 @@
 //! `cargo xtask figures growth` builds and runs it. Each event is measured at 1, 10 and 100 times a base size:
 //! [`start`] against the real binary, the others against its components, since those events cannot be observed from
 //! outside. [`blob_memory`] and [`churn`] measure memory and disk instead, and each runs only if it is the sole argument.
-//! [`ageing`] follows a node through the years.
+//! [`ageing`] follows a node through the years, and [`cold_store`] counts the reads of a start, the scrub and compaction.
 
 mod ageing;
 mod blob_memory;
 mod churn;
+mod cold_store;
 mod domain_scan;
 mod reads;
 mod segments;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
     match names.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["ageing", ..] => ageing::measure(&clap::Parser::parse_from(&names)),
         ["churn"] => churn::measure(),
+        ["cold-store", ..] => cold_store::measure(&clap::Parser::parse_from(&names)),
         [BLOB_MEMORY] => blob_memory::measure(),
         [blob_memory::PHASE_ARGUMENT, phase, directory, bodies] => {
             blob_memory::run_phase(phase, directory.as_ref(), bodies.parse().expect("a number"));
@@ -78,7 +80,7 @@ fn measure_events(names: &[String]) -> ExitCode {
     let known = EVENTS.map(|(event, _)| event);
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         say(&format!(
-            "unknown event {unknown}; usage: growth [{}].. | growth churn | growth {BLOB_MEMORY}",
+            "unknown event {unknown}; usage: growth [{}].. | growth churn | growth cold-store | growth {BLOB_MEMORY}",
             known.join("|")
         ));
         return ExitCode::from(2);

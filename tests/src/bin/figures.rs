@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
-    BenchmarkResult, appends, backlog, capacity, cold, fairness, filling, idle, import_and_backup, jmap,
-    large, leader_change, offload, overload, portal, recovery, repair, scaling, sites, splits, stalls,
-    support, telemetry, wave, webhooks, writes,
+    BenchmarkResult, appends, background, backlog, capacity, cold, fairness, filling, idle,
+    import_and_backup, jmap, large, leader_change, offload, overload, portal, recovery, repair, scaling,
+    sites, splits, stalls, support, telemetry, wave, webhooks, writes,
 };
 
 /// Number of leader changes to measure.
@@ -24,6 +24,7 @@ fn main() -> ExitCode {
     let outcome = match names.first().map(String::as_str) {
         Some("capacity") => capacity::measure(&Parser::parse_from(names), &report),
         Some("jmap") => jmap::measure(&Parser::parse_from(names), &report),
+        Some("background") => background::measure(&Parser::parse_from(names), &say),
         Some("backlog") => backlog::measure(&Parser::parse_from(names), &say),
         Some("cold") => cold::measure(&Parser::parse_from(names), &say),
         Some("filling") => filling::measure(&Parser::parse_from(names), &say),
@@ -71,7 +72,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|cold|filling|jmap|large|offload|overload|portal|repair|scaling|sites|splits|stalls|support|wave|webhooks|writes [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures background|backlog|capacity|cold|filling|jmap|large|offload|overload|portal|repair|scaling|sites|splits|stalls|support|wave|webhooks|writes [options]",
             all.join("|")
         ));
     }

@@ -3,7 +3,7 @@
 //! Each server has a file system of its own, and is restarted and evicted from the kernel's cache before each row.
 
 mod site;
-mod visits;
+pub(super) mod visits;
 
 use std::io;
 use std::path::PathBuf;

@@ -6,7 +6,7 @@ use cluster_tests::chaos::CheckedLoad;
 use cluster_tests::disk::{Disk, FileSystem};
 use cluster_tests::imap::Status;
 use cluster_tests::server::{ACCOUNTS, Access};
-use cluster_tests::{Imap, Program, Server, ServerOptions, log, mail, wait};
+use cluster_tests::{Imap, Program, Server, ServerOptions, log, mail, wait, watch};
 
 const MIB: u64 = 1 << 20;
 
@@ -137,4 +137,54 @@ fn disk_filled_by_another_program_never_hangs_sled() {
 #[test]
 fn disk_filled_by_another_program_never_hangs_fjall() {
     survives_another_program("fjall");
+}
+
+/// Each disk has a reserve of its own size.
+#[test]
+fn reserve_holds_on_each_file_system_of_the_data_directory() {
+    let (small, large) = (
+        Disk::make(FileSystem::Ext4, 256),
+        Disk::make(FileSystem::Ext4, 1024),
+    );
+    let (data, blobs) = (small.path().join("data"), large.path().join("blobs"));
+    for directory in [&data, &blobs] {
+        std::fs::create_dir(directory).expect("a directory");
+    }
+    std::os::unix::fs::symlink(blobs, data.join("blobs")).expect("a link");
+    let mut server = Server::start_with(options_on(&small).set("storage", "reserve_percent", "10"));
+    let mut client = Imap::login(server.access());
+    let bytes = |directory: &str, kind: &str| {
+        let name = format!("facteur_disk_bytes{{directory=\"{directory}\",kind=\"{kind}\"}}");
+        watch::metric(&server, &name).expect("a metric") / MIB as f64
+    };
+    assert!((32.0..33.0).contains(&bytes(".", "reserve")) && bytes("blobs", "reserve") > 90.0);
+    let capacity = watch::metric(&server, "facteur_disk_capacity_bytes").expect("a metric");
+    assert!(capacity > (800 * MIB) as f64, "{capacity}");
+
+    for (disk, mib_left, directory) in [(&large, 64, data.join("blobs")), (&small, 24, data.clone())] {
+        let uid = client.append_to_inbox(&mail::message("Before", "there was space"));
+        let filler = disk.fill_up_to(mib_left * MIB);
+        wait::until("mail to be deferred", || {
+            deliver_to(server.access(), ACCOUNTS[1])
+                .contains("<** 452")
+                .then_some(())
+        });
+        assert_eq!(append(&mut client).0, Status::No);
+        let finding = format!("that holds {} has reached its reserve", directory.display());
+        wait::until("the doctor's finding", || {
+            let report = server.administer(&["doctor", "--output", "json"], "").text();
+            report.contains(&finding).then_some(())
+        });
+        let status = server.admin_json(&["status"]);
+        let shown = status[0]["disk_free_bytes"].as_u64().expect("a number");
+        assert!(shown.abs_diff(large.free_bytes()) < 4 * MIB, "{status}");
+        client.ok("SELECT INBOX");
+        client.ok(format!("UID STORE {uid} +FLAGS.SILENT (\\Deleted)"));
+        client.ok("EXPUNGE");
+        drop(filler);
+        wait::until("space to be noticed", || {
+            (append(&mut client).0 == Status::Ok).then_some(())
+        });
+    }
+    assert!(server.runs());
 }

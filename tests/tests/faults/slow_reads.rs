@@ -1,9 +1,10 @@
 //! Users who wait for a slow disk.
 
+use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::server::PASSWORD;
 use cluster_tests::sync_faults::{Reads, SyncFaults};
-use cluster_tests::{Imap, Server, ServerOptions, mail, wait};
+use cluster_tests::{Access, Imap, Scratch, Server, ServerOptions, mail, wait, watch};
 
 /// Together they could take all threads that read or search.
 const READERS: usize = 10;
@@ -53,4 +54,127 @@ fn readers_of_cold_folders_hold_up_nobody_else_and_the_doctor_sees_them() {
     for (client, tag) in waiting.iter_mut().zip(tags) {
         assert_eq!(client.end(&tag).expect("a response").lines(), sorted);
     }
+}
+
+fn disk_waits(server: &Server) -> usize {
+    let metrics = watch::get(server, "/metrics").body;
+    let lines = metrics.lines().filter(|line| line.contains("resource=\"disk\""));
+    let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok());
+    counts.sum()
+}
+
+#[test]
+fn every_kind_of_read_counts_as_a_wait_for_the_disk() {
+    /// Their bodies take over five seconds at 5 ms each, two at a time.
+    const SEARCHED: usize = 2_200;
+    let faults = SyncFaults::build();
+    let options = ServerOptions::default().set("storage", "full_text_index", "false");
+    let mut server = Server::start_with(faults.configure(Party::Node(0), options));
+    let small = (0..SEARCHED).map(|number| mail::message(&format!("Number {number}"), "Text"));
+    let messages = Vec::from_iter([mail::large_message("Large", 600_000)].into_iter().chain(small));
+    let mut client = Imap::login(server.access());
+    for some in messages.chunks(100) {
+        client.append_all("INBOX", some);
+    }
+    server.stop();
+    server.restart();
+    let mut client = Imap::login(server.access());
+    client.ok("SELECT INBOX");
+    client.ok("SORT (DATE) UTF-8 ALL");
+    server.assert_check_passes("disks");
+
+    faults.set_reads(0, Reads::Slow);
+    assert_eq!(client.ok("SEARCH BODY absent").found(), [0; 0]);
+    assert_eq!(disk_waits(&server), 1, "no single read was long");
+    let report = server.administer(&["doctor", "--output", "json"], "").text();
+    assert!(report.contains("wait for its disk"), "{report}");
+
+    // A read that is known to be slow leaves the runtime's threads.
+    for command in [
+        "SEARCH 2 BODY absent",
+        "FETCH 2:4 (BODY.PEEK[])",
+        "FETCH 1 (BODY.PEEK[])",
+    ] {
+        faults.set_reads(0, Reads::Slow);
+        client.ok(command);
+        let before = disk_waits(&server);
+        faults.set_reads(0, Reads::Stalled);
+        let tag = client.begin(command).expect("sent");
+        wait::until(command, || (disk_waits(&server) > before).then_some(()));
+        faults.set_reads(0, Reads::Normal);
+        client.end(&tag).expect("a response");
+    }
+}
+
+/// Runs `work` while a client keeps reading from a node whose disk is slow, and returns for how many seconds a job has paused.
+fn pause_beside_reader(server: &Server, access: &Access, job: &str, work: impl FnOnce() + Send) -> f64 {
+    let mut client = Imap::login(access);
+    client.ok("SELECT INBOX");
+    client.ok("FETCH 1 (BODY.PEEK[])");
+    std::thread::scope(|scope| {
+        let working = scope.spawn(work);
+        while !working.is_finished() {
+            client.ok("FETCH 1 (BODY.PEEK[])");
+        }
+    });
+    let name = format!("facteur_disk_yield_time_seconds_total{{work=\"{job}\"}}");
+    watch::metric(server, &name).expect("a metric")
+}
+
+fn add_large_messages(access: &Access) {
+    let mut client = Imap::login(access);
+    for number in 0..MESSAGES {
+        client.append_to_inbox(&mail::incompressible_message(
+            &format!("Number {number}"),
+            100_000,
+        ));
+    }
+}
+
+#[test]
+fn backup_yields_to_a_reader_and_still_ends() {
+    let (faults, scratch) = (SyncFaults::build(), Scratch::new());
+    let mut server = Server::start_with(faults.configure(Party::Node(0), ServerOptions::default()));
+    add_large_messages(server.access());
+    server.stop();
+    server.reconfigure(|options| {
+        options.set("backup", "destination", &format!("{:?}", scratch.join("backups")))
+    });
+    faults.set_reads(0, Reads::Slow);
+    server.restart();
+    assert!(
+        pause_beside_reader(&server, server.access(), "backup", || drop(
+            server.admin_ok(&["backup"])
+        )) > 0.0
+    );
+    server.admin_ok(&["backup", "verify"]);
+}
+
+#[test]
+fn refill_yields_to_a_reader_and_still_ends() {
+    let faults = SyncFaults::build();
+    let mut cluster = Cluster::build(Plan::default(), |party, options| {
+        faults
+            .configure(party, options)
+            .slow_elections()
+            .set("storage", "groups", "1")
+    });
+    cluster.settle();
+    cluster.nodes[2].stop();
+    wait::until("the first node to lead", || {
+        let transfer = cluster.nodes[0].administer(&["group", "transfer-leader", "1", "--to", "node-1"], "");
+        transfer.status.success().then_some(())
+    });
+    add_large_messages(cluster.access());
+    faults.set_reads(0, Reads::Slow);
+    let [source, _, target] = &mut cluster.nodes[..] else {
+        panic!("three nodes");
+    };
+    let stored = |node: &Server| watch::metric(node, "facteur_blob_size_bytes").expect("a metric");
+    let wanted = stored(source);
+    let refill = || {
+        target.restart();
+        wait::until("all bodies", || (stored(target) > 0.99 * wanted).then_some(()));
+    };
+    assert!(pause_beside_reader(source, cluster.proxies[0].access(), "refill", refill) > 0.0);
 }

@@ -85,7 +85,7 @@ fn node(number: u64, root: &std::path::Path, registry: &Nodes) -> Arc<Groups<Mai
     let groups = Arc::new(Groups::new(GroupsContext {
         node: NodeId(number),
         disk,
-        space_reserve_bytes: 0,
+        reserves: disk::Reserves::new(0),
         log: Arc::new(Log::spawn(wal.expect("an empty log")).expect("a thread")),
         engine: Arc::new(MemoryEngine::new(ShardCount::new(1).expect("one partition"))),
         transport: Arc::new(InProcessTransport(Arc::clone(registry))),

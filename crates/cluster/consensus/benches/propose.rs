@@ -103,7 +103,7 @@ async fn start(root: &std::path::Path) -> Arc<Group<MailMachine>> {
     let groups = Groups::new(GroupsContext {
         node: NodeId(1),
         disk,
-        space_reserve_bytes: 0,
+        reserves: disk::Reserves::new(0),
         log: Arc::new(Log::spawn(wal).expect("a thread")),
         engine: Arc::new(engine.expect("empty tables")),
         transport: Arc::new(NoPeers),

@@ -22,7 +22,7 @@ mod while_leader;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::Disk;
+use disk::{Disk, Reserves};
 use kv::ShardId;
 use mailstore::GroupId;
 use openraft::LinearizerOption;
@@ -68,7 +68,7 @@ pub struct Group<M: Machine> {
     disk: Arc<dyn Disk>,
     /// For reading committed entries; openraft has its own handle.
     log: wal::GroupLog,
-    space_reserve_bytes: u64,
+    reserves: Reserves,
     pub(crate) raft: RaftHandle,
     pub(crate) machine: StateMachine,
     /// The machine that `machine` drives, with its concrete type.
@@ -367,12 +367,12 @@ impl<M: Machine> Group<M> {
     /// Rejects log growth when the disk is nearly full. A failed append is fatal to openraft, so this reserve is larger
     /// than the log's own.
     pub(crate) fn check_space(&self) -> Result<()> {
-        let free = self.disk.free_bytes().map_err(wal::Error::from)?;
+        let (_, space) = self.reserves.tightest(&*self.disk).map_err(wal::Error::from)?;
         let reserve = match M::IS_ESSENTIAL {
-            true => self.space_reserve_bytes / 4 * 3,
-            false => self.space_reserve_bytes,
+            true => space.reserve_bytes / 4 * 3,
+            false => space.reserve_bytes,
         };
-        if free < reserve {
+        if space.free_bytes < reserve {
             Err(Error::Log(wal::Error::NoSpace))
         } else {
             Ok(())

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::Disk;
+use disk::{Disk, Reserves};
 use futures::future::join_all;
 use kv::{Engine, ShardId, ShardState};
 use mailstore::GroupId;
@@ -36,10 +36,10 @@ pub struct GroupsContext {
     pub node: NodeId,
     /// Where snapshots are written.
     pub disk: Arc<dyn Disk>,
-    /// Proposals and received entries are rejected while fewer bytes are free; for an essential machine the threshold
-    /// is three quarters of this. Must be at least twice the log's reserve, because an append that the log rejects
+    /// Proposals and received entries are rejected while any file system has less free; for an essential machine the
+    /// threshold is three quarters of this. Must be at least twice the log's reserve, because an append that the log rejects
     /// stops the replica.
-    pub space_reserve_bytes: u64,
+    pub reserves: Reserves,
     /// The node's log. Several sets of groups may share it, provided that their replica ids are distinct.
     pub log: Arc<Log>,
     /// The node's table engine.
@@ -477,7 +477,7 @@ fn shared_state(parts: GroupsContext) -> (SharedContext, Arc<Peers>, Arc<DropGua
     let parts = SharedContext {
         node: parts.node,
         disk: parts.disk,
-        space_reserve_bytes: parts.space_reserve_bytes,
+        reserves: parts.reserves.clone(),
         log: parts.log,
         engine: parts.engine,
         transport: parts.transport,

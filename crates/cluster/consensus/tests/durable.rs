@@ -72,7 +72,7 @@ impl Node {
         let groups = Groups::new(GroupsContext {
             node: NodeId(1),
             disk,
-            space_reserve_bytes: 0,
+            reserves: disk::Reserves::new(0),
             log: Arc::new(Log::spawn(wal).expect("a writer")),
             engine: Arc::clone(&engine) as Arc<dyn Engine>,
             transport: Arc::new(Stub),

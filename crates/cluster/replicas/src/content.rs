@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use disk::{DiskPath, Space};
 use mailstore::body_key::BodyKey;
 use mailstore::command::InlineBlob;
 use mailstore::ports::BlobUpload;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use throttle::DiskPacer;
 
 use crate::stored_content::{BackgroundJob, Purpose, SummaryReader};
 
@@ -198,30 +200,20 @@ pub trait Content: Send + Sync + 'static {
     /// Replaces what a background job has saved. After a failure or a crash, the previous value may remain. Blocks.
     fn save_progress(&self, job: BackgroundJob, progress: &[u8]);
 
-    /// Returns whether free space is so low that nothing may grow.
+    /// Returns whether free space is so low, on any file system of the data directory, that nothing may grow.
     fn is_full(&self) -> bool;
 
-    /// Returns the used and free disk space.
-    fn usage(&self) -> ContentUsage;
-}
+    /// Returns the space of the file system that holds the bodies. If that cannot be read, nothing is free.
+    fn space(&self) -> Space;
 
-/// Used and free disk space.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct ContentUsage {
-    /// Bytes used by live records.
-    pub stored_bytes: u64,
-    /// Free bytes on the disk.
-    pub free_bytes: u64,
-    /// The disk reserve in bytes. Nothing may grow while less is free.
-    pub reserve_bytes: u64,
-}
+    /// Likewise for another directory.
+    fn space_of(&self, directory: &DiskPath) -> Space;
 
-impl ContentUsage {
-    /// Returns whether the free space is well above the reserve, at which new mail is refused.
-    #[must_use]
-    pub fn has_room(&self) -> bool {
-        self.free_bytes >= self.reserve_bytes.saturating_add(self.reserve_bytes / 2)
-    }
+    /// Returns the bytes that live records take. Its time grows with the number of segments.
+    fn stored_bytes(&self) -> u64;
+
+    /// Returns the pacer of the node's background jobs.
+    fn pacer(&self) -> &DiskPacer;
 }
 
 /// The blobs that a group's rows reference, in a range of ids that by default includes all. Any other blob in the range

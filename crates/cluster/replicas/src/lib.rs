@@ -22,8 +22,9 @@ mod slots;
 mod stored_content;
 
 pub use blobstore::Summary as VersionedSummary;
-pub use content::{Content, ContentUsage, Reconciled, ReferencedBlobs};
+pub use content::{Content, Reconciled, ReferencedBlobs};
 pub use controller::{Controller, ControllerOptions};
+pub use disk::with_read_time;
 pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
 pub use pool::{Pool, independently};

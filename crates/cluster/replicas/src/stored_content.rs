@@ -27,6 +27,7 @@ use async_trait::async_trait;
 use blobstore::{BlobStore, Packing, SummaryVersion, UnixSeconds};
 use bytes::Bytes;
 use consensus::Formats;
+use disk::{Disk, DiskPath, Reserves, Space};
 use mailstore::body_key::BodyKey;
 use mailstore::command::InlineBlob;
 use mailstore::ids::ReplicaId;
@@ -34,12 +35,14 @@ use mailstore::ports::BlobUpload;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
+use rpc::FetchPurpose;
+use throttle::{DiskJob, DiskPace, DiskPacer};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use topology::FeatureLevel;
 
-use crate::content::{Content, ContentUsage, Reconciled, ReferencedBlobs};
+use crate::content::{Content, Reconciled, ReferencedBlobs};
 use crate::environment::Environment;
 use crate::pool::Pool;
 
@@ -85,8 +88,9 @@ struct Inner {
     kept_memory: Arc<Semaphore>,
     /// Uploads to slow followers that continue after a quorum has acknowledged, and the writer of pages.
     stragglers: TaskTracker,
-    free_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
-    /// Limits concurrent fetches from other replicas.
+    disk: Arc<dyn Disk>,
+    reserves: Reserves,
+    /// Limits the concurrent fetches for which somebody waits.
     fetches: Semaphore,
     /// Blobs found corrupt or missing since their group was last scanned.
     reported_missing: Mutex<BTreeMap<GroupId, BTreeSet<BlobId>>>,
@@ -114,8 +118,10 @@ pub struct StoredContentParts {
     pub summary_cache_bytes: usize,
     /// Concurrency and queue length of the writer pool.
     pub writers: (usize, usize),
-    /// Returns the free disk space in bytes.
-    pub free_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
+    /// The data directory.
+    pub disk: Arc<dyn Disk>,
+    /// Below these, nothing may grow.
+    pub reserves: Reserves,
 }
 
 impl StoredContent {
@@ -137,7 +143,8 @@ impl StoredContent {
             writers: Pool::new(mode, parts.writers.0, parts.writers.1),
             kept_memory: Arc::new(Semaphore::new(arrival::KEPT_BYTES_MAX)),
             stragglers: TaskTracker::new(),
-            free_bytes: parts.free_bytes,
+            disk: parts.disk,
+            reserves: parts.reserves,
             fetches: Semaphore::new(FETCHES_MAX),
             reported_missing: Mutex::default(),
             arrivals: Mutex::default(),
@@ -162,6 +169,21 @@ impl StoredContent {
     #[must_use]
     pub fn read_counts(&self) -> &ReadCounts {
         &self.inner.reads
+    }
+
+    /// Returns the reserves of the data directory's file systems.
+    #[must_use]
+    pub fn reserves(&self) -> &Reserves {
+        &self.inner.reserves
+    }
+
+    /// Returns the pace at which both nodes work on a fetch.
+    fn pace_of(&self, purpose: FetchPurpose) -> DiskPace {
+        self.pacer().pace(match purpose {
+            FetchPurpose::Urgent => None,
+            FetchPurpose::Refill => Some(DiskJob::Refill),
+            FetchPurpose::Move => Some(DiskJob::Move),
+        })
     }
 
     /// Waits until a content write or fsync has failed. Durability is then unknown, so the process should stop and
@@ -306,7 +328,7 @@ impl Content for StoredContent {
             // One of them has no address yet.
             holders if holders < followers.peers.len() => false,
             0 => self.has_blob(group, blob) == Ok(false),
-            _ => self.try_fetch(group, blob).await == Err(repair::FetchFailure::Lost),
+            _ => self.try_fetch(group, blob, FetchPurpose::Urgent).await == Err(repair::FetchFailure::Lost),
         }
     }
 
@@ -386,15 +408,30 @@ impl Content for StoredContent {
 
     fn is_full(&self) -> bool {
         // A disk whose free space cannot be read is treated as full.
-        self.inner.store.is_below_reserve().unwrap_or(true)
+        let tightest = self.inner.reserves.tightest(&*self.inner.disk);
+        tightest.map_or(true, |(_, space)| space.is_below_reserve())
     }
 
-    fn usage(&self) -> ContentUsage {
-        ContentUsage {
-            stored_bytes: self.inner.store.live_bytes(),
-            free_bytes: (self.inner.free_bytes)(),
+    fn space(&self) -> Space {
+        self.inner.store.space().unwrap_or(Space {
+            free_bytes: 0,
             reserve_bytes: self.inner.store.reserve_bytes(),
+        })
+    }
+
+    fn space_of(&self, directory: &DiskPath) -> Space {
+        Space {
+            free_bytes: self.inner.disk.free_bytes(directory).unwrap_or(0),
+            reserve_bytes: self.inner.reserves.of(directory),
         }
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.inner.store.live_bytes()
+    }
+
+    fn pacer(&self) -> &DiskPacer {
+        &self.inner.reads.pacer
     }
 }
 

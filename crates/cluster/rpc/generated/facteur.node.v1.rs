@@ -1782,7 +1782,7 @@ pub struct ProcessReport {
     /// Why one of its protocols has no listener.
     #[prost(string, optional, tag = "8")]
     pub listener_problem: ::core::option::Option<::prost::alloc::string::String>,
-    /// Free space in a storage node's data directory.
+    /// Free space on a storage node's disk for message bodies.
     #[prost(uint64, optional, tag = "9")]
     pub disk_free_bytes: ::core::option::Option<u64>,
     /// Absent unless it is a storage node with a backup destination.
@@ -1835,6 +1835,9 @@ pub struct ProcessReport {
     /// The background jobs of a storage node that have been failing for a minute or longer.
     #[prost(message, repeated, tag = "26")]
     pub failing_jobs: ::prost::alloc::vec::Vec<FailingJob>,
+    /// The directory whose file system has reached its reserve, if the data directory spans several.
+    #[prost(string, optional, tag = "27")]
+    pub full_directory: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A background job that keeps failing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2930,6 +2933,9 @@ pub struct FetchSlotContentRequest {
     /// The call waits briefly for entries up to this index to be applied.
     #[prost(uint64, tag = "2")]
     pub upto_index: u64,
+    /// Whether the source still serves the slots, so that the copy may yield the disks to users.
+    #[prost(bool, tag = "3")]
+    pub may_yield: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchSlotContentResponse {

@@ -72,6 +72,9 @@ pub struct FetchRequest {
     /// Whether the pieces may be packed. Earlier versions ignore this.
     #[prost(bool, tag = "3")]
     pub accepts_packed: bool,
+    /// Earlier versions ignore this.
+    #[prost(enumeration = "FetchPurpose", tag = "4")]
+    pub purpose: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchPiece {
@@ -94,6 +97,39 @@ pub struct FetchBatchResponse {
     /// Each is identified by its hash. Blobs that are missing, unreadable or too large for the batch are omitted.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub contents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// Why a blob is fetched, which decides whether its source serves users first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FetchPurpose {
+    /// Somebody waits for it.
+    Unspecified = 0,
+    /// A replica is being filled.
+    Refill = 1,
+    /// Its account is being moved, and is still served.
+    Move = 2,
+}
+impl FetchPurpose {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FETCH_PURPOSE_UNSPECIFIED",
+            Self::Refill => "FETCH_PURPOSE_REFILL",
+            Self::Move => "FETCH_PURPOSE_MOVE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FETCH_PURPOSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "FETCH_PURPOSE_REFILL" => Some(Self::Refill),
+            "FETCH_PURPOSE_MOVE" => Some(Self::Move),
+            _ => None,
+        }
+    }
 }
 /// Replication of message content between the replicas of a group.
 pub mod content {

@@ -29,6 +29,19 @@ pub struct ContentRequest {
     pub blob: BlobId,
     /// Whether the pieces may be packed. Earlier versions never pack them.
     pub accepts_packed: bool,
+    /// Why it is fetched.
+    pub purpose: FetchPurpose,
+}
+
+/// Why a blob is fetched, which decides whether the nodes serve their users first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FetchPurpose {
+    /// Somebody waits for it.
+    Urgent,
+    /// A replica is being filled.
+    Refill,
+    /// Its account is being moved, and is still served.
+    Move,
 }
 
 /// A part of a requested blob.
@@ -251,8 +264,27 @@ fn piece(piece: Piece) -> proto::ReplicatePiece {
     proto::ReplicatePiece { piece: Some(piece) }
 }
 
+impl Wire<i32> for FetchPurpose {
+    fn into_wire(self) -> i32 {
+        let purpose = match self {
+            Self::Urgent => proto::FetchPurpose::Unspecified,
+            Self::Refill => proto::FetchPurpose::Refill,
+            Self::Move => proto::FetchPurpose::Move,
+        };
+        purpose.into()
+    }
+
+    fn from_wire(wire: i32) -> Result<Self, mailstore::DecodeError> {
+        Ok(match proto::FetchPurpose::try_from(wire) {
+            Ok(proto::FetchPurpose::Unspecified) | Err(_) => Self::Urgent,
+            Ok(proto::FetchPurpose::Refill) => Self::Refill,
+            Ok(proto::FetchPurpose::Move) => Self::Move,
+        })
+    }
+}
+
 messages! {
-    ContentRequest => FetchRequest { group, blob, accepts_packed };
+    ContentRequest => FetchRequest { group, blob, accepts_packed, purpose };
     ContentPiece => FetchPiece { octets, unpacked_size };
 }
 

@@ -43,7 +43,7 @@ pub use backup_health::BackupHealth;
 pub use call::PerActor;
 pub use clocks::{ClockStanding, Clocks};
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport, TakeoverRequest};
-pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, Replication};
+pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, FetchPurpose, Replication};
 pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
     ReplicaProgress,

@@ -40,7 +40,7 @@ pub struct ProcessReport {
     pub certificate: Option<CertificateView>,
     /// Why one of its protocols has no listener.
     pub listener_problem: Option<String>,
-    /// Free space in a storage node's data directory.
+    /// Free space on a storage node's disk for message bodies.
     pub disk_free_bytes: Option<u64>,
     /// `None` unless it is a storage node with a backup destination.
     pub last_backup: Option<LastBackup>,
@@ -72,6 +72,8 @@ pub struct ProcessReport {
     pub queued_mail: Option<u64>,
     /// The background jobs of a storage node that keep failing.
     pub failing_jobs: Vec<FailingJob>,
+    /// The directory whose file system has reached its reserve, if the data directory spans several.
+    pub full_directory: Option<String>,
 }
 
 /// A background job that keeps failing.
@@ -224,7 +226,7 @@ messages! {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
-        failing_jobs,
+        failing_jobs, full_directory,
     };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };

@@ -123,7 +123,12 @@ pub trait SlotControl: Send + Sync + 'static {
     /// # Errors
     ///
     /// [`StoreError::NotLeader`] if the node has no replica of the target.
-    async fn fetch_slot_content(&self, slots: SlotMove, upto: u64) -> Result<ContentProgress, StoreError>;
+    async fn fetch_slot_content(
+        &self,
+        slots: SlotMove,
+        upto: u64,
+        may_yield: bool,
+    ) -> Result<ContentProgress, StoreError>;
 
     /// Deletes leftover data in slots that another group owns, for a bounded time. Returns whether all of it is gone.
     ///
@@ -168,8 +173,8 @@ calls! {
         = slots::READ_SUBJECT_ROWS(ReadSubjectRowsRequest { group, subject, after }) for Replication via channel;
     fn copy_slots(slots: SlotMove, urgent: bool) -> CopyProgress
         = slots::COPY_SLOTS(CopySlotsRequest { slots => r#move, urgent }) for Replication via channel;
-    fn fetch_slot_content(slots: SlotMove, upto: u64) -> ContentProgress
-        = slots::FETCH_SLOT_CONTENT(FetchSlotContentRequest { slots => r#move, upto => upto_index })
+    fn fetch_slot_content(slots: SlotMove, upto: u64, may_yield: bool) -> ContentProgress
+        = slots::FETCH_SLOT_CONTENT(FetchSlotContentRequest { slots => r#move, upto => upto_index, may_yield })
         for Replication via channel;
     fn clear_slots(group: GroupId, slots: SlotSet) -> bool
         = slots::CLEAR_SLOTS(ClearSlotsRequest { group, slots }) for Replication via channel;

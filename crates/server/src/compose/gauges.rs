@@ -9,6 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use data_dir::file_systems::FileSystem;
 use mailstore::ports::{GroupStatus, LeaderStatus};
 use observability::Metrics;
 use opentelemetry::KeyValue;
@@ -18,7 +19,7 @@ use router::{Router, TopologyCache};
 use storage_node::{TextIndexMetrics, TextIndexes};
 
 use super::ProcessContext;
-use super::storage::{Storage, reserve};
+use super::storage::Storage;
 
 pub use faults::observe_silence;
 
@@ -151,20 +152,24 @@ fn observe_disk(meter: &Meter, context: &ProcessContext, storage: &Storage) {
         .with_callback(move |observer| observer.observe(files_bytes(&log), &[]))
         .build();
     let data = context.data.path().to_owned();
-    let reserved = reserve(context).map_or(0, |reserve| reserve.content);
+    let reserves = storage.content.reserves().clone();
     meter
         .u64_observable_gauge("facteur_disk")
         .with_callback(move |observer| {
-            let Ok(stat) = rustix::fs::statvfs(&data) else {
-                return;
-            };
-            let kinds = [
-                ("total", stat.f_blocks.saturating_mul(stat.f_frsize)),
-                ("free", stat.f_bavail.saturating_mul(stat.f_frsize)),
-                ("reserve", reserved),
-            ];
-            for (kind, bytes) in kinds {
-                observer.observe(bytes, &[KeyValue::new("kind", kind)]);
+            let own = FileSystem::of(&data, disk::DiskPath::root());
+            for found in own
+                .into_iter()
+                .chain(FileSystem::mounted_in(&data).unwrap_or_default())
+            {
+                let kinds = [
+                    ("total", found.total_bytes),
+                    ("free", found.free_bytes),
+                    ("reserve", reserves.of(&found.directory)),
+                ];
+                let directory = KeyValue::new("directory", found.directory.to_string());
+                for (kind, bytes) in kinds {
+                    observer.observe(bytes, &[KeyValue::new("kind", kind), directory.clone()]);
+                }
             }
         })
         .build();

@@ -1,13 +1,14 @@
 //! Assembles the local storage node: disk, log, blobs, tables and replicas.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use blobstore::{BlobStore, BlobStoreOptions, OpenReport};
 use consensus::Blocking;
+use data_dir::file_systems::{self, FileSystem};
 use data_dir::{at_rest, completeness, disk_path};
+use disk::{DiskPath, Reserves};
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use kv::Engine;
@@ -33,8 +34,7 @@ use crate::options::{backup, offload, outgoing, sieve};
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(2);
 const HAND_OVER_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Holds the full-text indexes, which can be rebuilt at any time.
-const TEXT_INDEX_DIRECTORY: &str = "text";
+const UNKNOWN_SIZE: &str = "failed to read the disk size";
 
 /// The running local storage node.
 pub struct Storage {
@@ -85,13 +85,14 @@ impl Storage {
         assigned: Placement,
         accepts_missing_segments: bool,
     ) -> Result<Self, Failure> {
-        let reserve = reserve(context)?;
-        let log = Arc::new(open_log(context, reserve)?);
-        let (blobs, opened) = open_blobs(context, reserve, accepts_missing_segments)?;
+        let reserves = reserves(context)?;
+        let reserve_of = |part| Reserve::for_content(reserves.of(&disk_path(part)));
+        let log = Arc::new(open_log(context, reserve_of("log"))?);
+        let (blobs, opened) = open_blobs(context, reserve_of("blobs"), accepts_missing_segments)?;
         let engine = tables::open(context)?;
         let peers = Peers::new(Arc::new(GrpcLinks::new(connections::dial_storage(context)?)));
         let placement = ReplicaPlacement::new(peers.clone());
-        let content = stored_content(context, &blobs, &placement);
+        let content = stored_content(context, &blobs, &placement, reserves.clone());
         let outgoing = outgoing::outgoing(&context.settings, &context.host)?;
         let backups = backup::backups(&context.settings)?;
         let name = context.name.as_str();
@@ -101,12 +102,12 @@ impl Storage {
         let groups = consensus::GroupsContext {
             node: assigned.this,
             disk: context.data.disk(),
-            space_reserve_bytes: reserve.entries,
+            reserves: reserves.map(|content| Reserve::for_content(content).entries),
             log,
             engine: Arc::clone(&engine),
             transport: Arc::new(peers.clone()),
             blocking: Blocking::threads(options::blocking_threads(&context.settings)),
-            options: options::groups(&context.settings, disk_bytes(context)?),
+            options: options::groups(&context.settings, log_disk_bytes(context)?),
             formats: context.formats.clone(),
             uptime: Arc::new(host::uptime),
         };
@@ -336,7 +337,7 @@ fn text_indexes(context: &ProcessContext) -> Option<TextIndexes> {
         });
         return opened.ok();
     }
-    if let Err(error) = fs::remove_dir_all(context.data.join(TEXT_INDEX_DIRECTORY))
+    if let Err(error) = file_systems::clear(&context.data.join(TextIndexes::DIRECTORY), None)
         && error.kind() != ErrorKind::NotFound
     {
         tracing::warn!(%error, "failed to remove the disabled full-text indexes; retrying at the next start");
@@ -345,30 +346,42 @@ fn text_indexes(context: &ProcessContext) -> Option<TextIndexes> {
 }
 
 fn open_text_indexes(context: &ProcessContext) -> Result<TextIndexes, Failure> {
-    let directory = context.data.private(TEXT_INDEX_DIRECTORY)?;
+    let directory = context.data.private(TextIndexes::DIRECTORY)?;
     let Some(encryption) = context.data.encryption() else {
         return Ok(TextIndexes::new(directory));
     };
     let made = at_rest::directory_for_key(&directory, encryption.keys.newest());
     let directory = made.or_exit(Exit::Io, "full-text indexes")?;
     let name = directory.file_name().unwrap_or_default();
-    let path = disk_path(TEXT_INDEX_DIRECTORY).join(&name.to_string_lossy());
+    let path = disk_path(TextIndexes::DIRECTORY).join(&name.to_string_lossy());
     let path = path.or_exit(Exit::Software, "full-text indexes")?;
     Ok(TextIndexes::encrypted(directory, (context.data.disk(), path)))
 }
 
-/// Returns the free space to reserve on the data directory's disk.
-///
-/// # Errors
-///
-/// Fails if the disk size cannot be determined.
-pub fn reserve(context: &ProcessContext) -> Result<Reserve, Failure> {
-    Ok(Reserve::of(&context.settings, disk_bytes(context)?))
+/// Returns the free space below which new mail is rejected, for each file system of the data directory.
+fn reserves(context: &ProcessContext) -> Result<Reserves, Failure> {
+    let data = context.data.path();
+    let reserve = |found: &FileSystem| Reserve::of(&context.settings, found.total_bytes).content;
+    let own = FileSystem::of(data, DiskPath::root()).or_exit(Exit::Io, UNKNOWN_SIZE)?;
+    let mut reserves = Reserves::new(reserve(&own));
+    for mounted in FileSystem::mounted_in(data).or_exit(Exit::Io, UNKNOWN_SIZE)? {
+        let reserve_bytes = reserve(&mounted);
+        tracing::info!(
+            directory = %mounted.directory,
+            total_bytes = mounted.total_bytes,
+            reserve_bytes,
+            "a part of the data directory is on a file system of its own"
+        );
+        reserves.add(mounted.directory, reserve_bytes);
+    }
+    Ok(reserves)
 }
 
-fn disk_bytes(context: &ProcessContext) -> Result<u64, Failure> {
-    let stat = rustix::fs::statvfs(context.data.path()).or_exit(Exit::Io, "failed to read the disk size")?;
-    Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
+fn log_disk_bytes(context: &ProcessContext) -> Result<u64, Failure> {
+    let data = context.data.path();
+    // In a read-only view, the log is not below the path.
+    let found = FileSystem::of(data, disk_path("log")).or_else(|_| FileSystem::of(data, DiskPath::root()));
+    Ok(found.or_exit(Exit::Io, UNKNOWN_SIZE)?.total_bytes)
 }
 
 /// Opens the Raft log.
@@ -427,8 +440,8 @@ fn stored_content(
     context: &ProcessContext,
     blobs: &BlobStore,
     placement: &ReplicaPlacement,
+    reserves: Reserves,
 ) -> StoredContent {
-    let disk = context.data.disk();
     StoredContent::new(StoredContentParts {
         store: blobs.clone(),
         formats: context.formats.clone(),
@@ -436,7 +449,8 @@ fn stored_content(
         environment: Arc::new(Machine),
         summary_cache_bytes: MemoryBudget::of(&context.settings).summary_cache.as_usize(),
         writers: options::content_writers(&context.settings),
-        free_bytes: Box::new(move || disk.free_bytes().unwrap_or(0)),
+        disk: context.data.disk(),
+        reserves,
     })
 }
 

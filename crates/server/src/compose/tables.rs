@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use consensus::{KEY_TEXT_VERSION, text_in_key};
-use data_dir::at_rest;
+use data_dir::{at_rest, disk_path};
 use host::exit::{Exit, Failure, OrExit};
 use kv::{
     BootId, BufferOptions, BufferedEngine, EncryptedEngine, Engine, FjallEngine, MemoryEngine, RebuildReason,
@@ -65,7 +65,12 @@ fn open_on_disk<E: Engine>(
     };
     log_rebuilds(&*engine);
     let disk = context.data.disk();
-    let has_space = move || !disk.free_bytes().is_ok_and(|free| free < FLUSH_SPACE_BYTES);
+    let tables = disk_path("tables");
+    let has_space = move || {
+        !disk
+            .free_bytes(&tables)
+            .is_ok_and(|free| free < FLUSH_SPACE_BYTES)
+    };
     let buffered = BufferedEngine::with_space_check(engine, BufferOptions::default(), has_space);
     let buffered = buffered.or_exit(Exit::TemporaryFailure, "failed to spawn the table writer thread")?;
     Ok(Arc::new(buffered))

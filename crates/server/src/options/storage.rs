@@ -58,7 +58,11 @@ impl Reserve {
     /// Returns the reserve on a disk of this size.
     pub fn of(settings: &Settings, disk_bytes: u64) -> Self {
         let share = disk_bytes / 100 * u64::from(settings.storage.reserve_percent);
-        let content = settings.storage.reserve_bytes.bytes().max(share);
+        Self::for_content(settings.storage.reserve_bytes.bytes().max(share))
+    }
+
+    /// Returns the thresholds that follow from the first.
+    pub fn for_content(content: u64) -> Self {
         Self {
             content,
             entries: content / 8,

@@ -131,8 +131,16 @@ impl AccountStore {
         (offset, length): (u32, u32),
     ) -> BoxFuture<'_, Result<Bytes, StoreError>> {
         Box::pin(async move {
-            self.with_content(owner, move |content| content.read(blob, offset, length))
-                .await
+            // The time to fetch a body that is missing here is no wait for this disk.
+            let store = self.clone();
+            let read = move || store.content_store().read(owner.0, blob, offset, length);
+            match self.disk_waits().watch(self.content_pool().run(read)).await? {
+                Err(StoreError::ContentUnavailable) => {
+                    self.with_content(owner, move |content| content.read(blob, offset, length))
+                        .await
+                }
+                read => read,
+            }
         })
     }
 }

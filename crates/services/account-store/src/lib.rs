@@ -48,7 +48,7 @@ pub use mail_log::MailEvent;
 pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
 pub use propose::Proposal;
-pub use scan::{FEW_MESSAGES, Listed, Scan, ScanKind, in_whole_pages};
+pub use scan::{FEW_MESSAGES, JointWait, Listed, Scan, ScanKind, in_whole_pages};
 pub use sessions::{Entitlement, Master, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;

@@ -172,7 +172,11 @@ impl AccountStore {
             self.encrypt_new_content(group, &mut entry).await?;
             Box::pin(self.return_uploaded(group, &entry)).await?;
             let is_revocation = revokes(entry.command.without_context());
+            let began = tokio::time::Instant::now();
             let reply = self.commit(group, entry, by).await;
+            if reply.is_ok() {
+                content.pacer().note_write(began.elapsed());
+            }
             if is_revocation && reply.is_ok() {
                 // It holds either way, unless this site is lost first.
                 self.replication().is_on_standby(group).await;

@@ -15,7 +15,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
-use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently};
+use parking_lot::Mutex;
+use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently, with_read_time};
 use throttle::{Wait, WaitLog};
 use tokio::time::{Instant, timeout};
 
@@ -89,6 +90,35 @@ pub struct Scan<T> {
     attempts: Attempts,
     /// The time that it has waited for the disk.
     waited: Duration,
+    whole: JointWait,
+}
+
+/// The waits for the disk of all scans of one request, which is counted once however they add up.
+#[derive(Clone)]
+pub struct JointWait {
+    /// How much more waiting makes the request a slow one; `None` once it has been counted.
+    left: Arc<Mutex<Option<Duration>>>,
+}
+
+impl JointWait {
+    /// Starts the count of a request that runs this many scans at a time.
+    #[must_use]
+    pub fn new(concurrency: usize) -> Self {
+        let long = WaitLog::LONG.saturating_mul(concurrency.try_into().unwrap_or(u32::MAX));
+        Self {
+            left: Arc::new(Mutex::new(Some(long))),
+        }
+    }
+
+    /// Adds a wait of a scan, and returns whether the request is to be counted now.
+    fn add(&self, waited: Duration, is_scan_long: bool) -> bool {
+        let mut left = self.left.lock();
+        let was_uncounted = left.is_some();
+        *left = left
+            .and_then(|left| left.checked_sub(waited))
+            .filter(|_| !is_scan_long);
+        was_uncounted && left.is_none()
+    }
 }
 
 /// What does not change during a scan.
@@ -141,11 +171,21 @@ impl AccountStore {
             loaded: Loaded::new(),
             attempts: Attempts::default(),
             waited: Duration::ZERO,
+            whole: JointWait::new(1),
         }
     }
 }
 
 impl<T: Send + 'static> Scan<T> {
+    /// Makes it one of the scans of a request.
+    #[must_use]
+    pub fn part_of(self, whole: &JointWait) -> Self {
+        Self {
+            whole: whole.clone(),
+            ..self
+        }
+    }
+
     /// Returns the results of all steps.
     ///
     /// # Errors
@@ -186,15 +226,15 @@ impl<T: Send + 'static> Scan<T> {
             self.next,
             std::mem::take(&mut self.loaded),
         );
-        let planned = Arc::clone(&plan);
-        let work = move || planned.run_steps(&step, content, next, loaded);
-        let mut progress = match plan.kind {
-            ScanKind::Listing => plan.store.content_pool().run(work).await?,
-            ScanKind::Headers | ScanKind::Background => {
-                plan.store.search_pool().run(plan.payer(), work).await?
-            }
-            ScanKind::Bodies => plan.store.body_pool().run(plan.payer(), work).await?,
+        let (planned, queued) = (Arc::clone(&plan), Instant::now());
+        let work = move || {
+            let began = Instant::now();
+            let (progress, reading) = with_read_time(|| planned.run_steps(&step, content, next, loaded));
+            // The slices before it in the queue have probably waited for the disk as much as this one.
+            let share = reading.div_duration_f64(began.elapsed().max(reading).max(Duration::from_micros(1)));
+            (progress, queued.elapsed().mul_f64(share))
         };
+        let mut progress = self.run_slice(work).await?;
         (self.next, self.loaded) = (progress.next, progress.loaded);
         if let Some((result, end, missing)) = progress.doubtful {
             let is_search = plan.kind != ScanKind::Listing;
@@ -210,9 +250,53 @@ impl<T: Send + 'static> Scan<T> {
         }
         Ok(progress.results)
     }
+
+    /// Runs a time slice, which also returns how long it has waited for the disk.
+    async fn run_slice(
+        &mut self,
+        work: impl FnOnce() -> (Progress<T>, Duration) + Send + 'static,
+    ) -> Result<Progress<T>, StoreError> {
+        let plan = Arc::clone(&self.plan);
+        let mut slice = std::pin::pin!(async {
+            match plan.kind {
+                ScanKind::Listing => plan.store.content_pool().run(work).await,
+                ScanKind::Headers | ScanKind::Background => {
+                    plan.store.search_pool().run(plan.payer(), work).await
+                }
+                ScanKind::Bodies => plan.store.body_pool().run(plan.payer(), work).await,
+            }
+        });
+        if let Ok(ended) = timeout(WaitLog::LONG, &mut slice).await {
+            let (progress, waited) = ended?;
+            self.add_wait(waited);
+            return Ok(progress);
+        }
+        // A read that hangs must be seen before it returns. Steps that have their summaries at hand read nothing.
+        if plan.kind == ScanKind::Bodies || plan.is_direct() {
+            self.add_wait(WaitLog::LONG);
+        }
+        Ok(slice.await?.0)
+    }
+
+    /// Counts the request once, as soon as all its waits together have become long.
+    fn add_wait(&mut self, waited: Duration) {
+        let was_long = self.waited >= WaitLog::LONG;
+        self.waited += waited;
+        if !was_long
+            && self.whole.add(waited, self.waited >= WaitLog::LONG)
+            && self.plan.kind != ScanKind::Background
+        {
+            self.plan.store.disk_waits().record(Wait::Long);
+        }
+    }
 }
 
 impl Plan {
+    /// Returns whether the messages are so few that the steps read their summaries themselves.
+    fn is_direct(&self) -> bool {
+        self.kind == ScanKind::Listing && self.messages.len() <= FEW_MESSAGES
+    }
+
     /// Returns the account in whose turns the scan runs.
     fn payer(&self) -> AccountId {
         if self.kind == ScanKind::Background {
@@ -232,7 +316,7 @@ impl Plan {
         // The time for which a slow client does not poll the scan is no wait for the disk.
         independently(Box::pin(async move {
             let rest = plan.messages.get(next..).unwrap_or_default();
-            if plan.kind == ScanKind::Listing && plan.messages.len() <= FEW_MESSAGES {
+            if plan.is_direct() {
                 return Ok((vec![None; rest.len()].into(), waited));
             }
             if let Some(summary) = rest.first().and_then(|first| plan.reader.cached(first.blob)) {

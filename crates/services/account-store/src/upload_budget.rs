@@ -53,8 +53,7 @@ impl AccountStore {
             let by_quota = quota_bytes.map_or(u64::MAX, |quota| {
                 quota.saturating_mul(budgets.upload_factor.into())
             });
-            let disk = self.content_store().usage();
-            let share = disk.free_bytes.saturating_sub(disk.reserve_bytes) / FREE_SPACE_SHARES;
+            let share = self.content_store().space().spare_bytes() / FREE_SPACE_SHARES;
             // A disk at its reserve refuses the upload with a better reason.
             let is_limited = budgets.upload_factor > 0 && share > 0;
             let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));

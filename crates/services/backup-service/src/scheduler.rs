@@ -301,7 +301,7 @@ impl BackupAgent {
             Due::Request(RequestedScope::All) => Scope::GroupFull,
             Due::Request(RequestedScope::Accounts(accounts)) => Scope::Accounts(accounts),
         };
-        let (files, source) = (self.writable_repository().await?.group(id), self.source(id));
+        let (files, source) = (self.writable_repository().await?.group(id), self.paced_source(id));
         let progress = group.requests.lock().begin();
         let saved = files.save(line, scope, &source, &progress).await;
         let requested = match due {

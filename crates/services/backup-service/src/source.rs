@@ -12,6 +12,7 @@ use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::is_not_here;
+use throttle::{DiskJob, DiskPace};
 use topology::FeatureLevel;
 
 use crate::agent::BackupAgent;
@@ -28,22 +29,39 @@ const AFTER_ALL_KEYS: [u8; 1] = [u8::MAX];
 pub(crate) struct GroupSource<'a> {
     agent: &'a BackupAgent,
     group: GroupId,
+    pace: DiskPace,
 }
 
 impl BackupAgent {
+    /// Returns a source that never pauses, as the log's backup needs it.
     pub(crate) fn source(&self, group: GroupId) -> GroupSource<'_> {
-        GroupSource { agent: self, group }
+        self.source_as(group, None)
+    }
+
+    /// Returns a source that yields the disk to users.
+    pub(crate) fn paced_source(&self, group: GroupId) -> GroupSource<'_> {
+        self.source_as(group, Some(DiskJob::Backup))
+    }
+
+    fn source_as(&self, group: GroupId, job: Option<DiskJob>) -> GroupSource<'_> {
+        GroupSource {
+            agent: self,
+            group,
+            pace: self.store.content_store().pacer().pace(job),
+        }
     }
 }
 
 impl GroupSource<'_> {
     async fn read_body(&self, blob: BlobId) -> Result<Bytes, StoreError> {
         let (store, group) = (self.agent.store.clone(), self.group);
+        let pace = self.pace.clone();
+        pace.ready().await;
         // Backups have their own thread, and most bodies are read faster than another thread can be woken.
         self.agent
             .pool
             .run_as(CallCost::Short, move || {
-                store.content_store().read_as_stored(group, blob)
+                pace.step(|| store.content_store().read_as_stored(group, blob))
             })
             .await?
     }
@@ -67,12 +85,11 @@ impl GroupSource<'_> {
         subject: &Subject,
         read_rows: fn(&dyn ReadRows) -> Result<T, StoreError>,
     ) -> Result<Option<T>, StoreError> {
-        match self
+        let query = self
             .agent
             .store
-            .query_local(effort, self.group, subject.clone(), read_rows)
-            .await
-        {
+            .query_local(effort, self.group, subject.clone(), read_rows);
+        match self.pace.query(query).await {
             Err(error) if is_not_here(&error) => Ok(None),
             result => result.map(Some),
         }

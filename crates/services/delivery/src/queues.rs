@@ -13,11 +13,10 @@ use account_store::AccountStore;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use mailstore::slots::SlotSet;
 use mailstore::{AccountId, GroupId};
 use replicas::AccountPredicate;
 use tokio::sync::mpsc;
-
-use due::Due;
 
 pub use due::{AllQueuesDue, QueuesDue};
 pub(crate) use schedule::{Lane, QueueStatus, Schedule};
@@ -66,52 +65,58 @@ pub(crate) async fn drain_each<'a>(
     }
 }
 
-/// Sends the possibly non-empty queues of one kind to `found`.
+/// Sends the possibly non-empty queues of one kind to `found`. Those that entries have filled do not wait for a scan.
 pub async fn find_queues(
     store: &AccountStore,
     due: &QueuesDue,
     has_some: AccountPredicate,
     found: mpsc::Sender<AccountQueue>,
 ) {
-    loop {
-        let now = due.next().await;
-        for queue in queues_of(store, due, &now, has_some).await {
-            // The receiver lives as long as this sender.
-            let _ = found.send(queue).await;
-        }
-    }
-}
-
-async fn queues_of(
-    store: &AccountStore,
-    due: &QueuesDue,
-    now: &Due,
-    has_some: AccountPredicate,
-) -> Vec<AccountQueue> {
-    let named = now.accounts.iter().map(|account| AccountQueue {
-        group: store.group_of(*account),
-        account: *account,
-    });
-    let mut queues: Vec<AccountQueue> = named.collect();
-    let some = now.slots();
-    for group in store.replication().groups() {
-        let all = now.groups.contains(&group);
-        if !(all || some.is_some()) || !store.replication().leads(group) {
-            continue;
-        }
-        let slots = some.clone().filter(|_| !all);
-        match store.replication().accounts_where(group, slots, has_some).await {
-            Ok(accounts) => queues.extend(
-                accounts
-                    .into_iter()
-                    .map(|account| AccountQueue { group, account }),
-            ),
-            Err(error) => {
-                tracing::warn!(group = group.0, %error, "failed to scan a group for account queues; will retry");
-                tokio::time::sleep(RETRY_DELAY).await;
-                due.group(group);
+    let send = async |group, account| {
+        // The receiver lives as long as this sender.
+        let _ = found.send(AccountQueue { group, account }).await;
+    };
+    let named = async {
+        loop {
+            for account in due.accounts.next().await {
+                send(store.group_of(account), account).await;
             }
         }
+    };
+    let scanned = async {
+        loop {
+            let scans = due.scans.next().await;
+            let some = scans.slots();
+            for group in store.replication().groups() {
+                let all = scans.groups.contains(&group);
+                if !(all || some.is_some()) || !store.replication().leads(group) {
+                    continue;
+                }
+                let slots = some.clone().filter(|_| !all);
+                for account in scan(store, due, group, slots, has_some).await {
+                    send(group, account).await;
+                }
+            }
+        }
+    };
+    futures::future::join(named, scanned).await;
+}
+
+/// Returns the accounts of a group, or of some of its slots, that have a queue. A scan that fails is scheduled again.
+async fn scan(
+    store: &AccountStore,
+    due: &QueuesDue,
+    group: GroupId,
+    slots: Option<SlotSet>,
+    has_some: AccountPredicate,
+) -> Vec<AccountId> {
+    match store.replication().accounts_where(group, slots, has_some).await {
+        Ok(accounts) => accounts,
+        Err(error) => {
+            tracing::warn!(group = group.0, %error, "failed to scan a group for account queues; will retry");
+            tokio::time::sleep(RETRY_DELAY).await;
+            due.group(group);
+            Vec::new()
+        }
     }
-    queues
 }

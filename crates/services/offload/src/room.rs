@@ -77,7 +77,7 @@ impl Offloader {
 
     /// Offloads and releases what it can, and returns the pause before the next attempt.
     async fn make_room(&self) -> Duration {
-        let (began, free_bytes) = (Instant::now(), self.store.content_store().usage().free_bytes);
+        let (began, free_bytes) = (Instant::now(), self.store.content_store().space().free_bytes);
         let known_cause = self.stalled_by();
         if known_cause.is_none() {
             tracing::info!("the disk is close to its reserve; offloading old mail now");
@@ -99,7 +99,7 @@ impl Offloader {
             released += self.release(grace).await;
         }
         let is_freeing = self.has_room()
-            || self.store.content_store().usage().free_bytes > free_bytes + PROGRESS_BYTES_MIN;
+            || self.store.content_store().space().free_bytes > free_bytes + PROGRESS_BYTES_MIN;
         if is_freeing || run.offloaded + released > 0 {
             self.state.lock().stalled_by = None;
             return Duration::ZERO;
@@ -112,7 +112,7 @@ impl Offloader {
     }
 
     fn has_room(&self) -> bool {
-        self.store.content_store().usage().has_room()
+        self.store.content_store().space().has_room()
     }
 
     /// Waits at most so long for room, and returns whether there is.

@@ -9,6 +9,7 @@ use mailstore::{AccountId, GroupId, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::is_not_here;
+use throttle::DiskJob;
 use topology::OffloadPhase;
 
 use crate::error::OffloadError;
@@ -95,8 +96,12 @@ impl Offloader {
         loop {
             replication.read_barrier(group).await?;
             let accounts = replication.accounts(group, after, PAGE_ACCOUNTS).await?;
+            let content = self.store.content_store();
+            let pace = content
+                .pacer()
+                .pace(content.space().has_room().then_some(DiskJob::Offload));
             for account in &accounts {
-                let (figures, is_due) = match self.survey_account(task, (group, *account)).await {
+                let (figures, is_due) = match pace.query(self.survey_account(task, (group, *account))).await {
                     Err(error) if is_not_here(&error) => continue,
                     found => found?,
                 };

@@ -14,6 +14,7 @@ use mailstore_engine::read;
 use packs::mail::{FIRST_FRAME, PackWriter, is_intact};
 use packs::{BucketError, ObjectName};
 use replicas::random;
+use throttle::{DiskJob, DiskPace};
 use topology::OffloadPhase;
 
 use crate::error::OffloadError;
@@ -68,12 +69,15 @@ impl Offloader {
         let unsaved = self.secure(owner, &blobs).await?;
         blobs.retain(|blob| !unsaved.contains(blob));
         let (is_short, mut count) = (self.short_replica(owner.0).await?.is_some(), 0);
+        // A replica that is short of space needs the room more than users need the disk.
+        let job = (!is_short).then_some(DiskJob::Offload);
+        let pace = self.store.content_store().pacer().pace(job);
         let mut rest = blobs.into_iter().peekable();
         while rest.peek().is_some() {
             let mut pack = self.new_pack(owner).await?;
             while let Some(blob) = rest.next_if(|_| !is_short || pack.summaries.len() < INLINE_BYTES_MAX / 2)
             {
-                pack = self.add_local(owner, pack, blob).await?;
+                pack = self.add_local(owner, pack, blob, pace.clone()).await?;
             }
             count += pack.len();
             if pack.len() > 0 {
@@ -99,9 +103,17 @@ impl Offloader {
     }
 
     /// Adds a body from the nodes, unless no replica has it.
-    async fn add_local(&self, owner: Owner, mut pack: NewPack, blob: BlobId) -> Result<NewPack, StoreError> {
-        let read =
-            move |content: &GroupContent| Ok((content.read_as_stored(blob)?, content.current_summary(blob)?));
+    async fn add_local(
+        &self,
+        owner: Owner,
+        mut pack: NewPack,
+        blob: BlobId,
+        pace: DiskPace,
+    ) -> Result<NewPack, StoreError> {
+        pace.ready().await;
+        let read = move |content: &GroupContent| {
+            pace.step(|| Ok((content.read_as_stored(blob)?, content.current_summary(blob)?)))
+        };
         let (body, summary) = match self.store.with_content(owner, read).await {
             Err(StoreError::ContentUnavailable) => return Ok(pack),
             read => read?,

@@ -6,7 +6,7 @@ mod prefilter;
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, Listed, ScanKind, tables};
+use account_store::{GroupContent, JointWait, Listed, ScanKind, tables};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -180,13 +180,14 @@ impl MailboxSearch<'_> {
             true => BATCH_MESSAGES,
             false => BATCH_SUMMARIES,
         };
+        let waits = JointWait::new(CONCURRENT_BATCHES);
         let mut messages = Vec::new();
         for some in states.chunks(PREFILTER_BATCH_MESSAGES) {
             let prefiltered = self.prefilter(&matcher, some.to_vec(), with_relevancy).await?;
             let as_found = |state| FoundMessage::new(state, 0);
             let mut found: Vec<_> = prefiltered.matching.iter().map(as_found).collect();
             let batches: Vec<Arc<[_]>> = prefiltered.open.chunks(size).map(Arc::from).collect();
-            let scan = |batch| self.batch(&matcher, batch, with_relevancy);
+            let scan = |batch| self.batch(&matcher, batch, with_relevancy, &waits);
             let scanned = futures::stream::iter(batches)
                 .map(scan)
                 .buffered(CONCURRENT_BATCHES);
@@ -271,6 +272,7 @@ impl MailboxSearch<'_> {
         matcher: &Arc<Matcher>,
         messages: Arc<[(MessageState, MessageRecord)]>,
         with_relevancy: bool,
+        waits: &JointWait,
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let (matcher, budget) = (Arc::clone(matcher), self.budget.clone());
         let kind = if matcher.reads_bodies() {
@@ -290,7 +292,7 @@ impl MailboxSearch<'_> {
             .store
             .scan((self.group, self.account), kind, listed, step);
         let mut scanned = ScanResult::default();
-        for mut step in steps.all().await? {
+        for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
             scanned.unknown.append(&mut step.unknown);
         }

@@ -96,6 +96,9 @@ pub(crate) fn key_of(blob: BlobId) -> ContentKey {
 }
 
 impl TextIndexes {
+    /// Their place in the data directory. They can be rebuilt at any time.
+    pub const DIRECTORY: &str = "text";
+
     /// Creates the indexes below a directory, which may be missing, and measures their sizes.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {

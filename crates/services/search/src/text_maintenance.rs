@@ -11,17 +11,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountStore, GroupContent, tables};
+use account_store::{AccountStore, ContentReader, GroupContent, tables};
 use async_trait::async_trait;
+use bytes::Bytes;
 use consensus::CallCost;
+use disk::{DiskPath, Space};
 use fts::ContentKey;
 use futures::future::{BoxFuture, join_all};
 use jobs::{Job, Round, RoundError, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq, Rejection, StoreError};
 use mailstore_engine::read;
-use replicas::{ContentUsage, GroupFailures, ReferencedBlobs};
+use replicas::{GroupFailures, ReferencedBlobs};
 use router::Router;
+use throttle::{DiskJob, DiskPace};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -51,7 +54,7 @@ enum IndexSpace {
 impl IndexSpace {
     /// Indexes are discarded before new mail is refused and before leadership moves to other nodes. They grow only with
     /// clearly more free space, so that they are not discarded and rebuilt in a loop.
-    fn on(disk: ContentUsage) -> Self {
+    fn on(disk: Space) -> Self {
         let above_reserve = |share: u64| disk.reserve_bytes.saturating_add(disk.reserve_bytes / share);
         if disk.free_bytes < above_reserve(4) {
             Self::Exhausted
@@ -136,7 +139,8 @@ impl SearchService {
     }
 
     fn index_space(&self) -> IndexSpace {
-        IndexSpace::on(self.store.content_store().usage())
+        let directory = DiskPath::new(TextIndexes::DIRECTORY).expect("invariant: a valid name");
+        IndexSpace::on(self.store.content_store().space_of(&directory))
     }
 
     /// Starts the jobs that complete the indexes, and discard them while mail needs the disk space. The router reaches the other replicas.
@@ -179,7 +183,10 @@ impl SearchService {
     ) {
         let (store, group) = (self.store.clone(), batch.group);
         let add = move || {
-            let reader_of = |account| GroupContent::for_scan(&store, (batch.group, account));
+            let reader_of = |account| PacedReader {
+                content: GroupContent::for_scan(&store, (batch.group, account)),
+                pace: store.content_store().pacer().pace(DiskJob::Indexing),
+            };
             indexes.add(&batch, reader_of, &stop)
         };
         let _turn = self.index_turns.read().await;
@@ -215,8 +222,12 @@ impl SearchService {
         let mut accounts = accounts.map_err(failed)?;
         accounts.extend(remote_accounts);
         let mut present = BTreeSet::new();
+        let pace = self.store.content_store().pacer().pace(DiskJob::Indexing);
         for account in accounts {
-            match self.messages_here((group, account), Arc::clone(indexes)).await {
+            match pace
+                .query(self.messages_here((group, account), Arc::clone(indexes)))
+                .await
+            {
                 Ok(messages) => {
                     present.insert(account);
                     let Some(messages) = messages else {
@@ -227,7 +238,9 @@ impl SearchService {
                         let is_here = |blob| store.content_store().has(group, blob);
                         here.complete((group, account), messages, is_here)
                     };
-                    self.store.content_pool().run(complete).await?.map_err(failed)?;
+                    pace.query(self.store.content_pool().run(complete))
+                        .await?
+                        .map_err(failed)?;
                 }
                 // The account has left the group.
                 Err(StoreError::Rejected(Rejection::NoSuchAccount) | StoreError::WrongGroup { .. }) => {}
@@ -300,6 +313,23 @@ impl SearchService {
     }
 }
 
+/// Reads for an indexer, and yields the disk to users.
+struct PacedReader {
+    content: GroupContent,
+    pace: DiskPace,
+}
+
+impl ContentReader for PacedReader {
+    fn summary(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+        self.pace.step_when_ready(|| self.content.summary(blob))
+    }
+
+    fn read(&self, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
+        self.pace
+            .step_when_ready(|| self.content.read(blob, offset, length))
+    }
+}
+
 /// Runs work on a new thread, because a thread cannot take its priority back. The threads that the work starts inherit it.
 fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     const NICE: i32 = 10;
@@ -348,8 +378,7 @@ mod tests {
     #[test]
     fn indexes_are_discarded_before_mail_is_refused() {
         let check = |reserve_bytes, free_bytes, expected| {
-            let disk = ContentUsage {
-                stored_bytes: 0,
+            let disk = Space {
                 free_bytes,
                 reserve_bytes,
             };

@@ -209,15 +209,15 @@ impl NodeAdmin for Node {
                 .filter(|_| reads_claim)
                 .map(Offloader::check_claim),
         );
-        let (usage, known) = (
-            self.store.content_store().usage(),
+        let (space, known) = (
+            self.store.content_store().space(),
             self.store.replication().known_topology(),
         );
         Ok(BucketAccess {
             is_configured: self.offloader.is_some(),
             problem: claim.await.and_then(Result::err).map(|error| error.to_string()),
             epoch: known.map_or(0, |known| known.epoch.0),
-            has_room: usage.has_room(),
+            has_room: space.has_room(),
             stalled_by: self.offloader().and_then(Offloader::stalled_by),
         })
     }
@@ -238,14 +238,14 @@ impl NodeAdmin for Node {
     }
 
     async fn node_status(&self) -> Result<NodeStatus, StoreError> {
-        let usage = self.store.content_store().usage();
+        let content = self.store.content_store();
         Ok(NodeStatus {
             node: self.options.name.clone(),
             version: self.options.version.clone(),
             started: self.started,
             groups: self.store.replication().status(),
-            blob_bytes: usage.stored_bytes,
-            disk_free_bytes: usage.free_bytes,
+            blob_bytes: content.stored_bytes(),
+            disk_free_bytes: content.space().free_bytes,
             sessions: self.store.sessions().count(),
         })
     }

@@ -87,7 +87,7 @@ impl Job for Sweeper {
             node.remove_departed_groups().await;
             self.departed_removed = Some(Instant::now());
         }
-        if is_due(self.all_swept) && !node.store.content_store().usage().has_room() {
+        if is_due(self.all_swept) && !node.store.content_store().space().has_room() {
             tracing::info!("the disk is short of space; sweeping all groups");
             node.reconcile_content().await;
             self.all_swept = Some(Instant::now());

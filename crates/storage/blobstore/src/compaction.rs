@@ -4,6 +4,8 @@
 //! writers are not blocked. The old segment is removed once the index no longer references it and
 //! all changes are durable. Readers that have it open can finish.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::chunk::{self, StoredChunk};
@@ -79,16 +81,10 @@ impl BlobStore {
     /// # Errors
     /// [`Error::NoSpace`] and disk errors.
     pub fn filling_step(&self) -> Result<CompactionStep> {
-        let spare = u128::from(
-            self.shared
-                .disk
-                .free_bytes()?
-                .saturating_sub(self.reserve_bytes()),
-        );
+        let space = self.space()?;
+        let spare = u128::from(space.spare_bytes());
         // A node that has reached its reserve leads again only with a quarter of the reserve to spare.
-        let is_clear_of_reserve = spare * 2 >= u128::from(self.reserve_bytes());
-        if is_clear_of_reserve
-            && spare * 100 >= (spare + u128::from(self.usage().bytes)) * FILLING_FREE_PERCENT
+        if space.has_room() && spare * 100 >= (spare + u128::from(self.usage().bytes)) * FILLING_FREE_PERCENT
         {
             return Ok(CompactionStep::Idle);
         }
@@ -215,21 +211,21 @@ impl BlobStore {
         Ok(live)
     }
 
-    /// Returns the keys of all blobs with a record in the segment, in descending order. Most may no longer exist.
+    /// Returns the keys of all blobs with a record in the segment, the last in the file first. Most may no longer exist.
     fn keys_in(&self, segment: SegmentId) -> Result<Vec<Key>> {
         let others = self.shared.index.read().totals.manifest_segments(segment);
-        let mut named = Vec::new();
-        for listed in others.into_iter().chain([segment]) {
+        let (mut named, mut seen) = (Vec::new(), BTreeSet::new());
+        for listed in [segment].into_iter().chain(others) {
             let headers = self
                 .shared
                 .records_of(listed)?
                 .into_iter()
                 .map(|record| record.header);
             let headers = headers.filter(|header| listed == segment || header.kind == RecordKind::Manifest);
-            named.extend(headers.map(|header| (header.group, header.blob)));
+            let keys = headers.map(|header| (header.group, header.blob));
+            named.extend(keys.filter(|key| seen.insert(*key)));
         }
-        named.sort_unstable_by(|a, b| b.cmp(a));
-        named.dedup();
+        named.reverse();
         Ok(named)
     }
 
@@ -286,7 +282,7 @@ impl BlobStore {
 
     /// Reads a whole body and verifies every chunk.
     fn load_body(&self, key: Key, blob: &Blob) -> Result<Option<Body>> {
-        let reader = BlobReader::open(std::sync::Arc::clone(&self.shared), key, 0..blob.len);
+        let reader = BlobReader::open(&self.shared, key, 0..blob.len);
         for chunk in reader.into_iter().flatten() {
             if let Err(Error::Corrupt { .. }) = chunk {
                 return Ok(None);

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::{BlobId, GroupId, Result, SegmentId};
-pub(crate) use checkpoint::{Checkpoint, StoredCheckpoint};
+pub(crate) use checkpoint::{Checkpoint, SegmentList, StoredCheckpoint};
 pub(crate) use entry::{Blob, Key, Location, Parts, parts_of};
 use layer::{Cursor, Layer};
 pub(crate) use run::RunFiles;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 
 use crate::index::Position;
+use crate::segments::with_lengths;
 use crate::store::Shared;
 use crate::{BlobStore, Engine, Error, Result, SegmentId};
 
@@ -90,7 +91,7 @@ impl Shared {
         let frozen = {
             let engine = self.engine.lock();
             engine.check_poison()?;
-            let segments = self.segments.lock().uses.keys().copied().collect();
+            let segments = with_lengths(&self.segments.lock().uses);
             writer.freeze(engine.position(), segments)?
         };
         let Some(frozen) = frozen else { return Ok(()) };

@@ -45,41 +45,48 @@ pub(crate) struct ChunkLocation {
 }
 
 impl BlobReader {
-    pub(crate) fn open(shared: Arc<Shared>, key: Key, range: Range<u64>) -> Result<Self> {
+    pub(crate) fn open(shared: &Arc<Shared>, key: Key, range: Range<u64>) -> Result<Self> {
         for _ in 0..ATTEMPTS_MAX {
-            let blob = find(&shared, key)?;
-            let corrupt = || corrupt(key, &blob);
-            if blob.corrupt {
-                return Err(corrupt());
-            }
-            let Some(file) = shared.segments.file(blob.location.segment)? else {
-                continue;
-            };
-            let range = range.start.min(blob.len)..range.end.min(blob.len);
-            let first = chunk::count(range.start - range.start % CHUNK_BYTES as u64);
-            match resolve(&shared, key, &blob, &file, first..chunk::count(range.end))? {
-                Resolved::Chunks(chunks) => {
-                    return Ok(Self {
-                        shared,
-                        key,
-                        blob,
-                        chunks,
-                        first,
-                        range,
-                    });
-                }
-                // Compaction removed a segment between the index lookup and the manifest read.
-                Resolved::Moved => (),
-                Resolved::Corrupt => {
-                    shared.mark_corrupt(&key, blob.location)?;
-                    return Err(corrupt());
-                }
+            if let Some(reader) = Self::open_entry(shared, key, find(shared, key)?, &range)? {
+                return Ok(reader);
             }
         }
         Err(Error::NotFound {
             group: key.0,
             blob: key.1,
         })
+    }
+
+    /// Opens the blob of an index entry; `None` if compaction has since removed one of its segments.
+    pub(crate) fn open_entry(
+        shared: &Arc<Shared>,
+        key: Key,
+        blob: Blob,
+        range: &Range<u64>,
+    ) -> Result<Option<Self>> {
+        if blob.corrupt {
+            return Err(corrupt(key, &blob));
+        }
+        let Some(file) = shared.segments.file(blob.location.segment)? else {
+            return Ok(None);
+        };
+        let range = range.start.min(blob.len)..range.end.min(blob.len);
+        let first = chunk::count(range.start - range.start % CHUNK_BYTES as u64);
+        match resolve(shared, key, &blob, &file, first..chunk::count(range.end))? {
+            Resolved::Chunks(chunks) => Ok(Some(Self {
+                shared: Arc::clone(shared),
+                key,
+                blob,
+                chunks,
+                first,
+                range,
+            })),
+            Resolved::Moved => Ok(None),
+            Resolved::Corrupt => {
+                shared.mark_corrupt(&key, blob.location)?;
+                Err(corrupt(key, &blob))
+            }
+        }
     }
 
     /// Returns the blob's key and the location of its body or manifest.
@@ -372,17 +379,27 @@ pub(crate) fn read_summary(shared: &Shared, key: Key) -> Result<Option<Summary>>
         let Some(file) = shared.segments.file(at.segment)? else {
             continue;
         };
-        let record = read_record(&*file, record_address(shared, at), at.len)?;
-        let intact = record.filter(|(header, content)| {
-            (header.kind, header.group, header.blob) == (RecordKind::Summary, key.0, key.1)
-                && header.content_crc == crc32c::crc32c(content)
-        });
-        if intact.is_none() {
-            shared.drop_summary(&key, at)?;
-        }
-        return Ok(intact.map(|(_, bytes)| Summary { version, bytes }));
+        return Ok(read_summary_at(shared, key, &*file, at)?.map(|bytes| Summary { version, bytes }));
     }
     Ok(None)
+}
+
+/// Reads the summary at a location in this file. A corrupt one is dropped.
+pub(crate) fn read_summary_at(
+    shared: &Shared,
+    key: Key,
+    file: &dyn DiskFile,
+    at: Location,
+) -> Result<Option<Bytes>> {
+    let record = read_record(file, record_address(shared, at), at.len)?;
+    let intact = record.filter(|(header, content)| {
+        (header.kind, header.group, header.blob) == (RecordKind::Summary, key.0, key.1)
+            && header.content_crc == crc32c::crc32c(content)
+    });
+    if intact.is_none() {
+        shared.drop_summary(&key, at)?;
+    }
+    Ok(intact.map(|(_, bytes)| bytes))
 }
 
 pub(crate) fn read_summary_prefix(shared: &Shared, key: Key, len: usize) -> Result<Option<Vec<u8>>> {

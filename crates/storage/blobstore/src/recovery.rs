@@ -4,7 +4,8 @@
 //! those, which means only the newest segment unless files are missing. Without a usable checkpoint that is
 //! everything; memory stays bounded, because checkpoints are written on the way.
 //!
-//! A checkpoint names the segments that it reflects, so a segment that returns after an absence is read.
+//! A checkpoint names the segments that it reflects, so a segment that returns after an absence is read. It also has
+//! their lengths, and a sealed segment that is still as long is not opened: each record is verified when it is read.
 
 mod missing;
 mod replay;
@@ -18,6 +19,7 @@ use disk::{Disk, DiskFile, DiskPath, SECTOR_BYTES};
 
 use crate::engine::{ActiveSegment, SegmentCreation, write_zeros};
 use crate::index::{Checkpoint, Index, RunFiles, StoredCheckpoint};
+use crate::read::read_bytes;
 use crate::scan::Scanner;
 use crate::segment::{HeaderScan, SEGMENT_HEADER_BYTES, parse_segment_name, scan_header, segment_path};
 use crate::segment_index::{IndexFiles, SegmentListing};
@@ -61,7 +63,36 @@ pub struct DamagedRange {
 /// A segment file before its records are read.
 struct SegmentFile {
     len: u64,
-    header: HeaderScan,
+    /// `None` if the file was not opened, because it is as long as the checkpoint says.
+    header: Option<HeaderScan>,
+}
+
+/// What a store's directory holds.
+struct Found {
+    candidates: BTreeMap<SegmentId, SegmentFile>,
+    salt: u64,
+    checkpoint: Option<Checkpoint>,
+}
+
+impl Found {
+    fn read(disk: &dyn Disk, dir: &DiskPath, names: &[String], new_salt: u64) -> Result<Self> {
+        let mut stored = StoredCheckpoint::read(disk, dir)?;
+        let listed = stored.as_ref().and_then(|stored| stored.checkpoint.as_ref());
+        let mut candidates = read_candidates(disk, dir, names, listed)?;
+        let salt = known_salt(&candidates)
+            .or(stored.as_ref().map(|stored| stored.salt))
+            .unwrap_or(new_salt);
+        if stored.take_if(|stored| stored.salt != salt).is_some() {
+            tracing::warn!("the checkpoint belongs to another blob store; rebuilding the blob index");
+            candidates = read_candidates(disk, dir, names, None)?;
+        }
+        let checkpoint = stored.and_then(|stored| stored.checkpoint);
+        Ok(Self {
+            candidates,
+            salt,
+            checkpoint,
+        })
+    }
 }
 
 impl Engine {
@@ -87,13 +118,11 @@ impl Engine {
     ) -> Result<(Self, OpenReport)> {
         disk.create_dir_all(dir)?;
         let names = disk.list(dir)?;
-        let mut candidates = read_candidates(&**disk, dir, &names)?;
-        let stored = StoredCheckpoint::read(&**disk, dir)?;
-        let salt = known_salt(&candidates)
-            .or(stored.as_ref().map(|stored| stored.salt))
-            .unwrap_or(options.salt);
-        let stored = stored.filter(|stored| stored.salt == salt);
-        let checkpoint = stored.and_then(|stored| stored.checkpoint);
+        let Found {
+            mut candidates,
+            salt,
+            checkpoint,
+        } = Found::read(&**disk, dir, &names, options.salt)?;
         let files = IndexFiles {
             disk: &**disk,
             dir,
@@ -115,7 +144,7 @@ impl Engine {
         {
             // The missing segment may return, so its name is not used again.
             let next = creation.create(SegmentId(last.0 + 1), 0)?.id;
-            let (len, header) = (SEGMENT_HEADER_BYTES, HeaderScan::Valid { salt });
+            let (len, header) = (SEGMENT_HEADER_BYTES, Some(HeaderScan::Valid { salt }));
             candidates.insert(next, SegmentFile { len, header });
         }
         let indexed = files.remove_stale(&names, |segment| candidates.contains_key(segment))?;
@@ -193,10 +222,13 @@ fn replay_all(
             SEGMENT_HEADER_BYTES
         };
         replay.checkpoint_if_due((*segment, from))?;
-        if candidate.header == HeaderScan::Invalid {
+        let file = files.disk.open(&segment_path(files.dir, *segment)?)?;
+        let header = candidate
+            .header
+            .map_or_else(|| read_header(&*file, *segment), Ok)?;
+        if header == HeaderScan::Invalid {
             replay.damage(*segment, 0, SEGMENT_HEADER_BYTES);
         }
-        let file = files.disk.open(&segment_path(files.dir, *segment)?)?;
         if done + 1 == total {
             return recover_tail(*segment, BufferedFile::new(file), from, (files, replay)).map(Some);
         }
@@ -282,30 +314,41 @@ fn read_candidates(
     disk: &dyn Disk,
     dir: &DiskPath,
     names: &[String],
+    checkpoint: Option<&Checkpoint>,
 ) -> Result<BTreeMap<SegmentId, SegmentFile>> {
     let mut candidates = BTreeMap::new();
     for segment in names.iter().filter_map(|name| parse_segment_name(name)) {
-        let file = disk.open(&segment_path(dir, segment)?)?;
-        let len = file.len()?;
-        let mut bytes = [0; SECTOR_BYTES];
-        let header = match file.read_exact_at(&mut bytes, 0) {
-            Ok(()) => scan_header(&bytes, segment),
-            Err(disk::Error::PastEnd { .. }) => HeaderScan::Invalid,
-            Err(error) => return Err(error.into()),
-        };
-        if let HeaderScan::UnknownVersion(version) = header {
-            return Err(Error::UnknownVersion { segment, version });
+        let path = segment_path(dir, segment)?;
+        if let Some(sealed_len) = checkpoint.and_then(|checkpoint| checkpoint.sealed_len(segment)) {
+            let len = disk.len_hint(&path)?;
+            if len.next_multiple_of(SECTOR_BYTES as u64) == sealed_len {
+                candidates.insert(segment, SegmentFile { len, header: None });
+                continue;
+            }
         }
-        candidates.insert(segment, SegmentFile { len, header });
+        let file = disk.open(&path)?;
+        let opened = SegmentFile {
+            len: file.len()?,
+            header: Some(read_header(&*file, segment)?),
+        };
+        candidates.insert(segment, opened);
     }
     Ok(candidates)
+}
+
+fn read_header(file: &dyn DiskFile, segment: SegmentId) -> Result<HeaderScan> {
+    let bytes = read_bytes(file, 0, SECTOR_BYTES)?.unwrap_or_default();
+    match scan_header(&bytes, segment) {
+        HeaderScan::UnknownVersion(version) => Err(Error::UnknownVersion { segment, version }),
+        header => Ok(header),
+    }
 }
 
 fn known_salt(candidates: &BTreeMap<SegmentId, SegmentFile>) -> Option<u64> {
     candidates
         .values()
         .rev()
-        .find_map(|candidate| match candidate.header {
+        .find_map(|candidate| match candidate.header? {
             HeaderScan::Valid { salt } => Some(salt),
             HeaderScan::Invalid | HeaderScan::UnknownVersion(_) => None,
         })
@@ -322,7 +365,7 @@ fn remove_unfinished(
         return Ok(());
     };
     let (segment, path) = (*segment, segment_path(dir, *segment)?);
-    if newest.header != HeaderScan::Invalid || !is_blank(&*disk.open(&path)?, newest.len)? {
+    if newest.header != Some(HeaderScan::Invalid) || !is_blank(&*disk.open(&path)?, newest.len)? {
         return Ok(());
     }
     disk.remove(&path)?;

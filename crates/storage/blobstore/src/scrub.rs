@@ -1,26 +1,27 @@
 //! Scrubbing: reads all blobs to detect corruption before they are needed.
 
-use std::collections::VecDeque;
+mod window;
+
 use std::sync::Arc;
 
 use crate::format::RECORD_HEADER_BYTES;
-use crate::index::{Key, keys_after};
-use crate::read::read_summary;
+use crate::index::{Blob, Key, Location, Position};
+use crate::read::read_summary_at;
 use crate::store::Shared;
-use crate::{BlobId, BlobReader, BlobStore, Error, GroupId, Result};
+use crate::{BlobId, BlobReader, BlobStore, Error, GroupId, Result, SegmentId};
+use window::Window;
 
-/// Number of keys read from the index at a time.
-const PAGE_BLOBS: usize = 64;
-
-/// A cursor over all blobs, ordered by group and id. It does no work until [`Scrub::step`] is called, may be kept
-/// indefinitely, and tolerates concurrent additions and removals.
+/// A cursor over all blobs, in the order of the files. It does no work until [`Scrub::step`] is called, may be kept
+/// indefinitely, and tolerates concurrent additions and removals. Compaction moves blobs only forwards, so none is skipped.
 #[derive(Debug)]
 pub struct Scrub {
     shared: Arc<Shared>,
     /// The last blob that was started.
-    after: Option<Key>,
+    after: Option<Position>,
     /// The last blob that was completed.
-    position: Option<Key>,
+    position: Option<Position>,
+    /// `None` until the first step, because its size follows that of the store.
+    window: Option<Window>,
     reading: Option<Reading>,
 }
 
@@ -29,12 +30,14 @@ pub struct Scrub {
 struct Reading {
     reader: BlobReader,
     hasher: Box<blake3::Hasher>,
+    /// It is read last, because it follows the blob in the file.
+    summary: Option<Location>,
 }
 
 /// The result of a scrub step.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScrubStep {
-    /// Bytes read of blobs and summaries, plus a small overhead per blob so that empty blobs count.
+    /// Bytes read of blobs, summaries and the index, plus a small overhead per blob so that empty blobs count.
     pub bytes: u64,
     /// Number of blobs that were read completely and are intact.
     pub intact: u64,
@@ -48,11 +51,12 @@ pub struct ScrubStep {
 impl BlobStore {
     /// Starts a scrub after `after`, the [`Scrub::position`] of an earlier one.
     #[must_use]
-    pub fn scrub(&self, after: Option<(GroupId, BlobId)>) -> Scrub {
+    pub fn scrub(&self, after: Option<(SegmentId, u64)>) -> Scrub {
         Scrub {
             shared: Arc::clone(&self.shared),
             after,
             position: after,
+            window: None,
             reading: None,
         }
     }
@@ -65,10 +69,10 @@ impl Scrub {
     /// # Errors
     /// Disk errors; the next step continues after the blob that could not be read.
     pub fn step(&mut self, bytes_max: u64) -> Result<ScrubStep> {
-        let (mut step, mut upcoming) = (ScrubStep::default(), VecDeque::new());
+        let mut step = ScrubStep::default();
         while step.bytes < bytes_max {
             let Some(reading) = self.reading.take() else {
-                step.done = !self.open_next(&mut upcoming, &mut step)?;
+                step.done = !self.advance(&mut step)?;
                 if step.done {
                     return Ok(step);
                 }
@@ -79,27 +83,30 @@ impl Scrub {
         Ok(step)
     }
 
-    /// Returns the last completed blob, from which a later scrub can resume.
+    /// Returns the segment and offset of the last completed blob, from which a later scrub can resume.
     #[must_use]
-    pub fn position(&self) -> Option<(GroupId, BlobId)> {
+    pub fn position(&self) -> Option<(SegmentId, u64)> {
         self.position
     }
 
-    /// Opens the next blob. Returns whether there is one.
-    fn open_next(&mut self, upcoming: &mut VecDeque<Key>, step: &mut ScrubStep) -> Result<bool> {
+    /// Opens the next blob, or goes on looking for it. Returns whether there may be one.
+    fn advance(&mut self, step: &mut ScrubStep) -> Result<bool> {
         self.position = self.after;
-        if upcoming.is_empty() {
-            let blobs = self.shared.index.list(keys_after(self.after), PAGE_BLOBS)?;
-            upcoming.extend(blobs.into_iter().map(|(key, _)| key));
+        let window = self
+            .window
+            .get_or_insert_with(|| Window::after(&self.shared, self.after));
+        if !window.is_complete() {
+            step.bytes += window.extend(&self.shared)?;
+            return Ok(true);
         }
-        let Some(key) = upcoming.pop_front() else {
-            return Ok(false);
+        let Some((position, (key, blob))) = window.pop() else {
+            return Ok(self.window.take_if(|window| window.has_successor()).is_some());
         };
-        self.after = Some(key);
+        self.after = Some(position);
         step.bytes += RECORD_HEADER_BYTES as u64;
-        match self.open(key, step) {
+        match self.open(key, blob) {
             Ok(reading) => self.reading = Some(reading),
-            Err(Error::Corrupt { .. }) => step.corrupt.push(key),
+            Err(Error::Corrupt { .. }) => self.report(key, step)?,
             // Removed concurrently: nothing to report.
             Err(Error::NotFound { .. }) => (),
             Err(error) => return Err(error),
@@ -107,14 +114,25 @@ impl Scrub {
         Ok(true)
     }
 
-    fn open(&self, key: Key, step: &mut ScrubStep) -> Result<Reading> {
-        let reader = BlobReader::open(Arc::clone(&self.shared), key, 0..u64::MAX)?;
-        // Reading a corrupt summary drops it; it is recomputed on demand.
-        step.bytes += read_summary(&self.shared, key)?.map_or(0, |summary| summary.bytes.len() as u64);
+    fn open(&self, key: Key, blob: Blob) -> Result<Reading> {
+        let (whole, summary) = (0..u64::MAX, blob.summary);
+        let reader = match BlobReader::open_entry(&self.shared, key, blob, &whole)? {
+            Some(reader) => reader,
+            None => BlobReader::open(&self.shared, key, whole)?,
+        };
         Ok(Reading {
             reader,
             hasher: Box::default(),
+            summary: summary.map(|(_, at)| at),
         })
+    }
+
+    /// Reports a blob that failed its check, unless it has been deleted or replaced since its entry was read.
+    fn report(&self, key: Key, step: &mut ScrubStep) -> Result<()> {
+        if self.shared.index.get(&key)?.is_some_and(|blob| blob.corrupt) {
+            step.corrupt.push(key);
+        }
+        Ok(())
     }
 
     /// Continues reading a blob, and returns it if it is unfinished.
@@ -131,12 +149,13 @@ impl Scrub {
                     step.bytes += chunk.len() as u64;
                 }
                 Some(Err(Error::Corrupt { group, blob, .. })) => {
-                    step.corrupt.push((group, blob));
+                    self.report((group, blob), step)?;
                     return Ok(None);
                 }
                 Some(Err(error)) => return Err(error),
                 None => {
                     self.verify_hash(&reading, step)?;
+                    self.verify_summary(&reading, step)?;
                     return Ok(None);
                 }
             }
@@ -151,7 +170,19 @@ impl Scrub {
             step.intact += 1;
         } else {
             self.shared.mark_corrupt(&key, address)?;
-            step.corrupt.push(key);
+            self.report(key, step)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a blob's summary. A corrupt one is dropped, and recomputed on demand; compaction verifies one that it moves.
+    fn verify_summary(&self, reading: &Reading, step: &mut ScrubStep) -> Result<()> {
+        if let Some(at) = reading.summary
+            && let Some(file) = self.shared.segments.file(at.segment)?
+        {
+            let (key, _) = reading.reader.source();
+            read_summary_at(&self.shared, key, &*file, at)?;
+            step.bytes += u64::from(at.len);
         }
         Ok(())
     }

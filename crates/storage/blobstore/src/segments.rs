@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use disk::{Disk, DiskFile, DiskPath};
+use disk::{Disk, DiskFile, DiskPath, SECTOR_BYTES};
 use lru::LruCache;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::format::ManifestEntry;
+use crate::index::SegmentList;
 use crate::segment::{parse_segment_name, segment_path};
 use crate::write_buffer::BufferedFile;
 use crate::{Result, SegmentId};
@@ -21,6 +22,14 @@ pub(crate) struct SegmentUse {
     pub(crate) pending_bytes: u64,
     /// Whether the segment's index file still has to be written.
     pub(crate) lacks_index: bool,
+}
+
+/// Lists segments for a checkpoint.
+pub(crate) fn with_lengths(uses: &BTreeMap<SegmentId, SegmentUse>) -> SegmentList {
+    let len = |used: &SegmentUse| used.bytes.next_multiple_of(SECTOR_BYTES as u64);
+    uses.iter()
+        .map(|(segment, used)| (*segment, Some(len(used))))
+        .collect()
 }
 
 /// The segments of a store.

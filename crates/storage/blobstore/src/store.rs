@@ -7,7 +7,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use disk::{Disk, DiskPath};
+use disk::{Disk, DiskPath, Space};
 use parking_lot::Mutex;
 
 use crate::chunk::Packing;
@@ -172,7 +172,7 @@ impl BlobStore {
     /// # Errors
     /// [`Error::NotFound`], [`Error::Corrupt`] and disk errors.
     pub fn reader(&self, group: GroupId, blob: &BlobId, range: Range<u64>) -> Result<BlobReader> {
-        BlobReader::open(Arc::clone(&self.shared), (group, *blob), range)
+        BlobReader::open(&self.shared, (group, *blob), range)
     }
 
     /// Reads a range of a blob into memory, clamped to the blob's length. The caller must bound the range.
@@ -293,6 +293,12 @@ impl BlobStore {
         usage
     }
 
+    /// Returns the number of segments. Unlike [`usage`](Self::usage), it does not visit them.
+    #[must_use]
+    pub fn segment_count(&self) -> u64 {
+        self.shared.segments.lock().uses.len() as u64
+    }
+
     /// Returns the total length of a group's blobs, including corrupt ones.
     #[must_use]
     pub fn group_len(&self, group: GroupId) -> u64 {
@@ -305,18 +311,21 @@ impl BlobStore {
         self.usage().live_bytes
     }
 
-    /// Returns the free space reserve in bytes, below which uploads are refused.
-    #[must_use]
-    pub fn reserve_bytes(&self) -> u64 {
-        self.shared.options.reserve_bytes
-    }
-
-    /// Returns whether free space is below the reserve, so that uploads are refused.
+    /// Returns the free space of the store's file system, and the reserve below which uploads are refused.
     ///
     /// # Errors
     /// Disk errors.
-    pub fn is_below_reserve(&self) -> Result<bool> {
-        self.shared.is_below_reserve()
+    pub fn space(&self) -> Result<Space> {
+        Ok(Space {
+            free_bytes: self.shared.disk.free_bytes(&self.shared.dir)?,
+            reserve_bytes: self.reserve_bytes(),
+        })
+    }
+
+    /// Returns that reserve.
+    #[must_use]
+    pub fn reserve_bytes(&self) -> u64 {
+        self.shared.options.reserve_bytes
     }
 }
 
@@ -431,15 +440,11 @@ impl Shared {
     /// Fails if writing this many bytes would take free space below the reserve.
     pub(crate) fn require_space(&self, bytes: usize) -> Result<()> {
         let reserve = self.options.reserve_bytes;
-        if self.disk.free_bytes()? < reserve.saturating_add(bytes as u64) {
+        if self.disk.free_bytes(&self.dir)? < reserve.saturating_add(bytes as u64) {
             Err(Error::NoSpace)
         } else {
             Ok(())
         }
-    }
-
-    fn is_below_reserve(&self) -> Result<bool> {
-        Ok(self.disk.free_bytes()? < self.options.reserve_bytes)
     }
 }
 

@@ -17,6 +17,8 @@ use host::file_diagnostics;
 use log_lines::with_causes;
 use settings::{Role, Settings};
 
+use inventory::StoredFile;
+
 /// File in the data directory that holds the wrapped data keys.
 pub const KEYS_FILE: &str = "keys";
 /// Marker file that exists while a data key rotation is requested.
@@ -36,7 +38,7 @@ pub struct Encryption {
     used_at_start: Option<Arc<UsedKeys>>,
 }
 
-/// The result of scanning all files while none is being created.
+/// The result of scanning all files but the bodies while none is being created.
 struct UsedKeys {
     by_files: BTreeSet<DataKeyNumber>,
     newest: DataKeyNumber,
@@ -82,7 +84,9 @@ impl Encryption {
             Opener::Tool => DataKeys::read(below, &masters),
         };
         let keys = keys.map_err(|error| key_failure(settings, &error))?;
-        let scanned = keys.as_ref().filter(|_| opener == Opener::Server);
+        let scanned = keys
+            .as_ref()
+            .filter(|keys| opener == Opener::Server && keys.has_older());
         let used_at_start = scanned
             .and_then(|keys| used_keys(data, keys, masters))
             .map(Arc::new);
@@ -92,13 +96,16 @@ impl Encryption {
         }))
     }
 
-    /// Drops the data keys that no file used at startup. Call it only after all replicas have started, which shows that
-    /// no file that they need was absent then. Blocks.
-    pub fn drop_unused_keys(&self) {
-        let Some(used) = &self.used_at_start else {
+    /// Drops the data keys that neither these files of bodies nor any other file used at startup. Call it only after all replicas
+    /// have started, which shows that no file that they need was absent then. A file of bodies never gets an older key, nor another
+    /// name under one, so those can be scanned while the server runs. Blocks.
+    fn drop_unused_keys(&self, bodies: &[StoredFile]) {
+        // An empty part may be an unmounted disk.
+        let Some(used) = self.used_at_start.as_ref().filter(|_| !bodies.is_empty()) else {
             return;
         };
-        let is_used = |key| key >= used.newest || used.by_files.contains(&key);
+        let by_bodies = inventory::keys(bodies);
+        let is_used = |key| key >= used.newest || used.by_files.contains(&key) || by_bodies.contains(&key);
         match self.keys.remove_unused(is_used, &used.masters) {
             Ok(0) => {}
             Ok(count) => tracing::info!(count, "dropped unused data keys"),
@@ -145,7 +152,9 @@ fn without_data_keys(line: String) -> Failure {
 
 /// Scans the files for their keys. Tables and indexes do not count: they are rebuilt unless they use the newest key.
 fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKeys> {
-    let files = inventory::files(data).ok()?;
+    let mut parts = inventory::PARTS.to_vec();
+    parts.retain(|part| *part != inventory::BODIES);
+    let files = inventory::inspect(data, &inventory::paths(data, &parts).ok()?).ok()?;
     // An empty part may be an unmounted disk.
     let has_files = |part: &&str| files.iter().any(|file| file.part() == *part);
     inventory::NONEMPTY_PARTS.iter().all(has_files).then(|| UsedKeys {
@@ -163,16 +172,7 @@ fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKe
 /// Fails if an entry cannot be removed.
 pub fn directory_for_key(directory: &Path, key: impl std::fmt::Display) -> io::Result<PathBuf> {
     let name = format!("key-{key}");
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_name() == name.as_str() {
-            continue;
-        }
-        match entry.file_type()?.is_dir() {
-            true => fs::remove_dir_all(entry.path())?,
-            false => fs::remove_file(entry.path())?,
-        }
-    }
+    crate::file_systems::clear(directory, Some(&name))?;
     Ok(directory.join(name))
 }
 
@@ -371,7 +371,8 @@ mod tests {
         drop(first);
         // The blob disk may be unmounted.
         let kept = |encryption: &Encryption| {
-            encryption.drop_unused_keys();
+            let bodies = inventory::paths(&node.data(), &[inventory::BODIES]).expect("listed");
+            encryption.drop_unused_keys(&inventory::inspect(&node.data(), &bodies).expect("read"));
             format!("{:?}", encryption.keys)
         };
         assert_eq!(kept(&open()), "{DataKeyNumber(1), DataKeyNumber(2)}");

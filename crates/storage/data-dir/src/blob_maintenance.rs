@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use blobstore::{BlobId, BlobStore, CompactionStep, Error as BlobError, GroupId, ScrubStep};
+use blobstore::{BlobStore, CompactionStep, Error as BlobError, ScrubStep, SegmentId};
+use disk::Space;
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use jobs::{JobHealth, RoundError};
@@ -11,6 +12,7 @@ use log_lines::with_causes;
 use mailstore::time::Timestamp;
 use observability::Metrics;
 use opentelemetry::metrics::Counter;
+use throttle::{DiskJob, DiskPacer};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +40,7 @@ const SCRUB_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 pub fn compact_blobs(
     blobs: BlobStore,
     bytes_per_second_max: u64,
+    pacer: DiskPacer,
     health: JobHealth,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Failure>> {
@@ -48,7 +51,7 @@ pub fn compact_blobs(
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
                 () = tokio::time::sleep(pause) => {
-                    let step = run_step(&blobs, BlobStore::filling_step).await?;
+                    let step = run_step(&blobs, &pacer, BlobStore::filling_step).await?;
                     pause = match step {
                         Ok(CompactionStep::Copied(bytes)) => pause_after(bytes, bytes_per_second_max),
                         Ok(CompactionStep::Removed(_)) => Duration::ZERO,
@@ -61,13 +64,13 @@ pub fn compact_blobs(
                 _ = ticks.tick() => {}
             }
             let compacted = loop {
-                match run_step(&blobs, BlobStore::compaction_step).await? {
+                match run_step(&blobs, &pacer, BlobStore::compaction_step).await? {
                     Ok(step) if step != CompactionStep::Idle && !stop.is_cancelled() => {}
                     last => break last,
                 }
             };
-            let indexed = blobs.clone();
-            let indexed = tokio::task::spawn_blocking(move || indexed.index_step()).await;
+            let (indexed, pace) = (blobs.clone(), pacer.pace(DiskJob::Compaction));
+            let indexed = tokio::task::spawn_blocking(move || pace.step(|| indexed.index_step())).await;
             let indexed = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")?;
             health.record(
                 COMPACTION,
@@ -80,10 +83,15 @@ pub fn compact_blobs(
 /// Runs one step. The inner error is one that a later step may not meet.
 async fn run_step(
     blobs: &BlobStore,
+    pacer: &DiskPacer,
     step: fn(&BlobStore) -> Result<CompactionStep, BlobError>,
 ) -> Result<Result<CompactionStep, RoundError>, Failure> {
+    // Close to the reserve, users need the space more than the disk's time.
+    let has_room = blobs.space().is_ok_and(Space::has_room);
+    let pace = pacer.pace(has_room.then_some(DiskJob::Compaction));
+    pace.ready().await;
     let blobs = blobs.clone();
-    let step = tokio::task::spawn_blocking(move || step(&blobs)).await;
+    let step = tokio::task::spawn_blocking(move || pace.step(|| step(&blobs))).await;
     match step.or_exit(Exit::TemporaryFailure, "compaction")? {
         Ok(step) => Ok(Ok(step)),
         Err(error @ BlobError::Poisoned { .. }) => Err(error).or_exit(Exit::Io, "blobs"),
@@ -119,11 +127,11 @@ pub struct ScrubProgress {
     pub now: Timestamp,
 }
 
-/// Where the scrub stands. The two encodings differ in length.
+/// Where the scrub stands. The encodings differ in length, also from that of a position up to 0.4.0, whose pass begins again.
 #[derive(Clone, Copy)]
 enum ScrubState {
-    /// A pass has verified the blobs up to this one.
-    After(GroupId, BlobId),
+    /// A pass has verified the blobs up to the one at this offset.
+    After(SegmentId, u64),
     /// The last pass ended at this time.
     Finished(Timestamp),
 }
@@ -131,7 +139,7 @@ enum ScrubState {
 impl ScrubState {
     fn encode(self) -> Vec<u8> {
         match self {
-            Self::After(group, blob) => [&group.0.to_le_bytes()[..], &blob.0].concat(),
+            Self::After(segment, offset) => [segment.0, offset].map(u64::to_le_bytes).concat(),
             Self::Finished(time) => time.0.to_le_bytes().to_vec(),
         }
     }
@@ -141,7 +149,10 @@ impl ScrubState {
         let number = u64::from_le_bytes(*number);
         match rest {
             [] => Some(Self::Finished(Timestamp(number))),
-            blob => Some(Self::After(GroupId(number), BlobId(blob.try_into().ok()?))),
+            offset => Some(Self::After(
+                SegmentId(number),
+                u64::from_le_bytes(offset.try_into().ok()?),
+            )),
         }
     }
 }
@@ -172,6 +183,7 @@ pub fn damage_counter(metrics: Option<&Metrics>) -> Option<Counter<u64>> {
 pub async fn scrub_blobs(
     (blobs, damaged): (BlobStore, Option<Counter<u64>>),
     pace: ScrubPace,
+    pacer: DiskPacer,
     progress: ScrubProgress,
     report: impl Fn(mailstore::GroupId, mailstore::BlobId),
     health: JobHealth,
@@ -179,7 +191,7 @@ pub async fn scrub_blobs(
 ) -> Result<(), Failure> {
     let (mut pause, position) = match ScrubState::decode(&progress.saved) {
         None => (SCRUB_DELAY, None),
-        Some(ScrubState::After(group, blob)) => (SCRUB_DELAY, Some((group, blob))),
+        Some(ScrubState::After(segment, offset)) => (SCRUB_DELAY, Some((segment, offset))),
         Some(ScrubState::Finished(time)) => {
             let elapsed = Duration::from_millis(progress.now.0.saturating_sub(time.0));
             (pace.interval.saturating_sub(elapsed).max(SCRUB_DELAY), None)
@@ -188,11 +200,13 @@ pub async fn scrub_blobs(
     let (mut scrub, started) = (blobs.scrub(position), Instant::now());
     let mut saved_at = started;
     loop {
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            () = tokio::time::sleep(pause) => {}
+        let disk = pacer.pace(DiskJob::Scrub);
+        let turn = futures::future::join(tokio::time::sleep(pause), disk.ready());
+        if stop.run_until_cancelled(turn).await.is_none() {
+            return Ok(());
         }
-        let step = tokio::task::spawn_blocking(move || (scrub.step(SCRUB_STEP_BYTES), scrub)).await;
+        let step = move || (disk.step(|| scrub.step(SCRUB_STEP_BYTES)), scrub);
+        let step = tokio::task::spawn_blocking(step).await;
         let (step, read_so_far) = step.or_exit(Exit::TemporaryFailure, "blob scrub")?;
         if let Err(error) = &step {
             tracing::warn!(error = with_causes(error), "failed to scrub blobs; will retry");
@@ -210,8 +224,8 @@ pub async fn scrub_blobs(
         }
         let state = match read_so_far.position() {
             _ if step.done => Some(ScrubState::Finished(progress.now.after(started.elapsed()))),
-            Some((group, blob)) if saved_at.elapsed() >= SCRUB_SAVE_INTERVAL => {
-                Some(ScrubState::After(group, blob))
+            Some((segment, offset)) if saved_at.elapsed() >= SCRUB_SAVE_INTERVAL => {
+                Some(ScrubState::After(segment, offset))
             }
             Some(_) | None => None,
         };
@@ -244,7 +258,7 @@ fn log_corruption(step: &ScrubStep, damaged: Option<&Counter<u64>>) {
 
 #[cfg(test)]
 mod tests {
-    use blobstore::{BlobStoreOptions, Engine, UnixSeconds};
+    use blobstore::{BlobStoreOptions, Engine, GroupId, UnixSeconds};
     use sim_disk::SimDisk;
 
     use super::*;
@@ -266,6 +280,7 @@ mod tests {
                 let compaction = compact_blobs(
                     blobs.clone(),
                     1 << 20,
+                    DiskPacer::default(),
                     JobHealth::default(),
                     CancellationToken::new(),
                 );
@@ -348,6 +363,7 @@ mod tests {
         let rounds = scrub_blobs(
             (blobs.clone(), damaged),
             pace,
+            DiskPacer::default(),
             progress,
             report,
             JobHealth::default(),
@@ -400,6 +416,7 @@ mod tests {
             let scrub = scrub_blobs(
                 (blobs.clone(), None),
                 pace,
+                DiskPacer::default(),
                 progress,
                 report,
                 JobHealth::default(),

@@ -23,6 +23,7 @@ pub mod blob_maintenance;
 pub mod completeness;
 mod directory;
 pub mod disk_identity;
+pub mod file_systems;
 mod marker;
 
 pub use directory::{DataDir, LOCK_FILE, Presence, disk_path};

@@ -15,11 +15,15 @@ mod free_space;
 mod overlay;
 mod path;
 mod port;
+mod read_time;
 mod real;
+mod reserves;
 mod running_calls;
 
 pub use error::{Error, ErrorKind, Operation, Result};
 pub use overlay::OverlayDisk;
 pub use path::DiskPath;
 pub use port::{Disk, DiskFile, SECTOR_BYTES};
+pub use read_time::with_read_time;
 pub use real::RealDisk;
+pub use reserves::{Reserves, Space};

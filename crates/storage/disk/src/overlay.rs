@@ -109,7 +109,7 @@ impl Disk for OverlayDisk {
         Ok(())
     }
 
-    fn free_bytes(&self) -> Result<u64> {
+    fn free_bytes(&self, _dir: &DiskPath) -> Result<u64> {
         // Nothing is written to a real disk, so space never runs out.
         Ok(u64::MAX)
     }

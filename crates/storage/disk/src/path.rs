@@ -56,6 +56,12 @@ impl DiskPath {
             .map_or_else(Self::root, |(parent, _)| Self(parent.to_owned()))
     }
 
+    /// Returns the first name; the root for the root itself.
+    #[must_use]
+    pub fn top(&self) -> Self {
+        Self(self.0.split('/').next().unwrap_or_default().to_owned())
+    }
+
     /// Returns the last name; empty for the root.
     #[must_use]
     pub fn file_name(&self) -> &str {

@@ -9,7 +9,7 @@ use crate::{DiskPath, Result};
 /// The unit of atomic writes.
 pub const SECTOR_BYTES: usize = 512;
 
-/// A directory tree on one medium. All calls block.
+/// A directory tree, in whose root each directory may be on a file system of its own. All calls block.
 ///
 /// Durability is explicit. Bytes survive a power loss once [`DiskFile::sync_data`] has returned, and a created, renamed
 /// or removed name survives once [`Disk::sync_dir`] of its directory has returned. There are no other guarantees:
@@ -26,6 +26,15 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// # Errors
     /// [`crate::Error::NotFound`] if there is none.
     fn open(&self, path: &DiskPath) -> Result<Arc<dyn DiskFile>>;
+
+    /// Returns the length of a file without reading any of it. An encrypting disk understates the length of a file that it has
+    /// not encrypted yet.
+    ///
+    /// # Errors
+    /// [`crate::Error::NotFound`] if there is none.
+    fn len_hint(&self, path: &DiskPath) -> Result<u64> {
+        self.open(path)?.len()
+    }
 
     /// Renames a file, atomically replacing an existing target.
     ///
@@ -57,12 +66,12 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// I/O errors, after which it is unknown what is durable.
     fn sync_dir(&self, dir: &DiskPath) -> Result<()>;
 
-    /// Returns the bytes available to an unprivileged writer. The result may not reflect what other processes did in
-    /// the last 100 ms.
+    /// Returns the bytes available to an unprivileged writer in a directory, which need not exist yet. The result may not
+    /// reflect what other processes did in the last 100 ms.
     ///
     /// # Errors
     /// I/O errors.
-    fn free_bytes(&self) -> Result<u64>;
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64>;
 
     /// Returns how long the oldest running write or sync has taken so far. This call does not block.
     fn stall(&self) -> Duration {

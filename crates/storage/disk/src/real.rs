@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::free_space::FreeSpace;
 use crate::running_calls::RunningCalls;
-use crate::{Disk, DiskFile, DiskPath, Error, Operation, Result};
+use crate::{Disk, DiskFile, DiskPath, Error, Operation, Result, read_time};
 
 const LOCK_FILE_NAME: &str = "LOCK";
 /// Mail is private: only the process's user may access the files.
@@ -100,6 +100,13 @@ impl Disk for RealDisk {
         self.open_with(path, &mut OpenOptions::new(), Operation::Open)
     }
 
+    fn len_hint(&self, path: &DiskPath) -> Result<u64> {
+        let metadata = std::fs::metadata(self.resolve(path));
+        Ok(metadata
+            .map_err(|source| Error::from_io(Operation::Length, path, source))?
+            .len())
+    }
+
     fn rename(&self, from: &DiskPath, to: &DiskPath) -> Result<()> {
         std::fs::rename(self.resolve(from), self.resolve(to))
             .map_err(|source| Error::from_io(Operation::Rename, from, source))
@@ -130,10 +137,14 @@ impl Disk for RealDisk {
         self.running.oldest()
     }
 
-    fn free_bytes(&self) -> Result<u64> {
-        self.free.bytes(self.opened.elapsed(), || {
-            let stat = rustix::fs::statvfs(&self.root)
-                .map_err(|errno| Error::from_io(Operation::FreeSpace, &DiskPath::root(), errno.into()))?;
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64> {
+        let top = dir.top();
+        self.free.bytes(&top, self.opened.elapsed(), || {
+            let stat = match rustix::fs::statvfs(self.resolve(&top)) {
+                Err(rustix::io::Errno::NOENT) => rustix::fs::statvfs(&self.root),
+                stat => stat,
+            };
+            let stat = stat.map_err(|errno| Error::from_io(Operation::FreeSpace, &top, errno.into()))?;
             Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
         })
     }
@@ -156,16 +167,14 @@ impl RealFile {
 impl DiskFile for RealFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
         let len = buf.len();
-        self.file
-            .read_exact_at(buf, offset)
-            .map_err(|source| match source.kind() {
-                io::ErrorKind::UnexpectedEof => Error::PastEnd {
-                    path: self.path.clone(),
-                    offset,
-                    len,
-                },
-                _ => Error::from_io(Operation::Read, &self.path, source),
-            })
+        read_time::measure(|| self.file.read_exact_at(buf, offset)).map_err(|source| match source.kind() {
+            io::ErrorKind::UnexpectedEof => Error::PastEnd {
+                path: self.path.clone(),
+                offset,
+                len,
+            },
+            _ => Error::from_io(Operation::Read, &self.path, source),
+        })
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> Result<()> {
@@ -298,7 +307,8 @@ mod tests {
             disk.open(&DiskPath::new("g").unwrap()),
             Err(Error::NotFound { .. })
         ));
-        assert!(disk.free_bytes().unwrap() > 0);
+        assert!(disk.free_bytes(&DiskPath::new("absent").unwrap()).unwrap() > 0);
+        assert_eq!(disk.len_hint(&path).unwrap(), 4);
         assert_eq!(disk.list(&DiskPath::root()).unwrap(), ["f"]);
     }
 

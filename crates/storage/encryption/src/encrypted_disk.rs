@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::DataKeys;
 use crate::header::{FileHeader, HEADER_BYTES};
 use crate::open_file::{BackingFile, OpenFile};
-use crate::pages::Pages;
+use crate::pages::{Pages, plaintext_len};
 
 /// Suffix of temporary files.
 const DRAFT_SUFFIX: &str = ".sealing";
@@ -214,6 +214,10 @@ impl Disk for EncryptedDisk {
         Ok(self.handle(self.shared.open(path)?))
     }
 
+    fn len_hint(&self, path: &DiskPath) -> Result<u64> {
+        self.shared.inner.len_hint(path).map(plaintext_len)
+    }
+
     fn rename(&self, from: &DiskPath, to: &DiskPath) -> Result<()> {
         let mut open = self.shared.open.lock();
         self.shared.inner.rename(from, to)?;
@@ -252,8 +256,8 @@ impl Disk for EncryptedDisk {
         self.shared.inner.stall()
     }
 
-    fn free_bytes(&self) -> Result<u64> {
-        self.shared.inner.free_bytes()
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64> {
+        self.shared.inner.free_bytes(dir)
     }
 }
 

@@ -176,6 +176,12 @@ impl DataKeys {
         Ok(gone)
     }
 
+    /// Returns whether there are keys besides the current one.
+    #[must_use]
+    pub fn has_older(&self) -> bool {
+        self.ring.read().keys.len() > 1
+    }
+
     /// Returns the number of the current data key.
     #[must_use]
     pub fn newest(&self) -> DataKeyNumber {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile};
+use disk::{Disk, DiskFile, DiskPath};
 use parking_lot::{Mutex, RwLock};
 
 use crate::index::{Index, Location};
@@ -43,6 +43,7 @@ pub struct GroupLog {
 #[derive(Debug)]
 struct Shared {
     disk: Arc<dyn Disk>,
+    dir: DiskPath,
     options: WalOptions,
     index: Arc<RwLock<Index>>,
     views: Mutex<BTreeMap<GroupId, Arc<Mutex<PendingView>>>>,
@@ -401,6 +402,7 @@ impl Shared {
     fn new(wal: Wal, inline: bool, waiting: Option<Waiting>) -> (Self, Option<Writer>) {
         let store = wal.store();
         let options = store.options.clone();
+        let dir = store.dir.clone();
         let (disk, index) = (Arc::clone(&store.disk), Arc::clone(&store.index));
         let queue = Queue::new(options.queue_operations_max, options.queue_bytes_max);
         let writer = Writer::new(wal);
@@ -412,6 +414,7 @@ impl Shared {
         (
             Self {
                 disk,
+                dir,
                 options,
                 index,
                 views: Mutex::default(),
@@ -433,7 +436,7 @@ impl Shared {
     }
 
     fn is_below_reserve(&self) -> Result<bool> {
-        Ok(self.disk.free_bytes()? < self.options.reserve_bytes)
+        Ok(self.disk.free_bytes(&self.dir)? < self.options.reserve_bytes)
     }
 
     fn locations(&self, group: GroupId, range: Range<LogIndex>, bytes_max: usize) -> Result<DiskLocations> {

@@ -11,9 +11,10 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, CONTENT, DELIVERY,
-    DIRECTION, DISK, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB, KNOWLEDGE, LEVEL, LIMIT, LOGIN,
-    LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL, REPLICA, REQUEST,
-    RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
+    DIRECTION, DIRECTORY, DISK, DISK_JOB, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB, KNOWLEDGE, LEVEL,
+    LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL,
+    REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT,
+    WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -584,8 +585,13 @@ pub const METRICS: &[Metric] = &[
     ),
     in_bytes(gauge(
         "facteur_disk",
-        &[DISK],
-        "Total, free and reserved space on the data directory's disk.",
+        &[DISK, DIRECTORY],
+        "Total, free and reserved space on the disk of the data directory, which is `.`, and of each part that is on another.",
+    )),
+    in_seconds(counter(
+        "facteur_disk_yield_time",
+        &[DISK_JOB],
+        "Time for which background work has paused, because users' reads or writes were slow.",
     )),
     in_seconds(gauge(
         "facteur_disk_stall",

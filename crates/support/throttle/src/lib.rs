@@ -5,13 +5,15 @@
 //! with its quota.
 //!
 //! [`AdmissionQueue`] sheds overload by waiting time, and [`WaitLog`] counts the waits that users have noticed.
-//! [`Lane`] slows bulk work down while other requests queue behind it. [`Backoff`] spaces retries.
+//! [`Lane`] slows bulk work down while other requests queue behind it. [`DiskPacer`] does that for the disks.
+//! [`Backoff`] spaces retries.
 //!
 //! Not here: what is limited, and the throttle of log lines, which is in `log-lines`.
 #![deny(missing_docs)]
 
 mod admission_queue;
 mod backoff;
+mod disk_pacer;
 mod lane;
 mod pacer;
 mod token_bucket;
@@ -19,6 +21,7 @@ mod wait_log;
 
 pub use admission_queue::{AdmissionQueue, Place, Shed};
 pub use backoff::Backoff;
+pub use disk_pacer::{DiskJob, DiskPace, DiskPacer};
 pub use lane::{Lane, LanePlace};
 pub use pacer::Pacer;
 pub use token_bucket::{Cost, TokenBucket};

@@ -10,7 +10,7 @@ use crate::{Cost, TokenBucket};
 
 /// A caller at most this far ahead of the rate does not sleep. Timers have millisecond resolution, far coarser than the
 /// budget of a small message.
-const LEAD_MAX: Duration = Duration::from_millis(10);
+pub(crate) const LEAD_MAX: Duration = Duration::from_millis(10);
 
 /// Limits the bytes per second of background work, so that it does not starve clients. Idle time gives no credit.
 #[derive(Debug)]

@@ -394,8 +394,8 @@ impl Disk for SimDisk {
         self.medium.lock().stall.0()
     }
 
-    fn free_bytes(&self) -> Result<u64> {
-        let medium = self.lock(Operation::FreeSpace, &DiskPath::root())?;
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64> {
+        let medium = self.lock(Operation::FreeSpace, dir)?;
         Ok(medium.free_bytes())
     }
 }

@@ -297,7 +297,7 @@ impl Machine {
         let groups = consensus::GroupsContext {
             node: initial_placement.this,
             disk,
-            space_reserve_bytes: self.options.space_reserve_bytes,
+            reserves: disk::Reserves::new(self.options.space_reserve_bytes),
             log,
             engine,
             transport: Arc::new(peers.clone()),
@@ -388,7 +388,6 @@ impl Machine {
         disk.create_dir_all(&directory)?;
         let (engine, report) =
             blobstore::Engine::open(Arc::clone(disk), directory, self.options.blobs.clone())?;
-        let free = Arc::clone(disk);
         let content = StoredContent::new(StoredContentParts {
             store: BlobStore::inline(engine),
             formats,
@@ -396,7 +395,8 @@ impl Machine {
             environment: Arc::clone(&self.environment) as Arc<dyn Environment>,
             summary_cache_bytes: 64 * 1024,
             writers: (4, 64),
-            free_bytes: Box::new(move || free.free_bytes().unwrap_or(0)),
+            disk: Arc::clone(disk),
+            reserves: disk::Reserves::new(self.options.blobs.reserve_bytes),
         });
         Ok((content, report))
     }

@@ -330,8 +330,16 @@ impl SlotControl for SimPeerLink {
         self.slots().await?.copy_slots(slots, urgent).await
     }
 
-    async fn fetch_slot_content(&self, slots: SlotMove, upto: u64) -> Result<ContentProgress, StoreError> {
-        self.slots().await?.fetch_slot_content(slots, upto).await
+    async fn fetch_slot_content(
+        &self,
+        slots: SlotMove,
+        upto: u64,
+        may_yield: bool,
+    ) -> Result<ContentProgress, StoreError> {
+        self.slots()
+            .await?
+            .fetch_slot_content(slots, upto, may_yield)
+            .await
     }
 
     async fn clear_slots(&self, group: GroupId, slots: SlotSet) -> Result<bool, StoreError> {

@@ -94,9 +94,9 @@ impl Disk for PluggedDisk {
         self.disk.stall()
     }
 
-    fn free_bytes(&self) -> Result<u64> {
-        self.plug.check(Operation::FreeSpace, &DiskPath::root())?;
-        self.disk.free_bytes()
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64> {
+        self.plug.check(Operation::FreeSpace, dir)?;
+        self.disk.free_bytes(dir)
     }
 }
 

@@ -371,7 +371,7 @@ impl Run {
             Fault::FullDisk {
                 lasting, free_bytes, ..
             } => {
-                let free = disk::Disk::free_bytes(disk).unwrap_or(0);
+                let free = disk::Disk::free_bytes(disk, &disk::DiskPath::root()).unwrap_or(0);
                 let used = (u64::MAX / 2).saturating_sub(free);
                 disk.set_capacity_bytes(used.saturating_add(free_bytes));
                 sleep(lasting).await;

@@ -3,16 +3,16 @@
 use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{Advice, fadvise, major, minor, syncfs};
+use rustix::fs::syncfs;
 
 use super::Options;
 use super::visits::Visit;
 use crate::comparison::variant::{PASSWORD_HASH, account, lift_limits};
-use crate::disk::{Disk, FileSystem};
+use crate::disk::{Counts, Disk, FileSystem, evict};
 use crate::dovecot::{Dovecot, DovecotOptions};
 use crate::figures::cgroup::Cgroup;
 use crate::network::Party;
@@ -30,23 +30,12 @@ pub(super) struct Site {
     server: Running,
     limit: Option<Cgroup>,
     disk: Disk,
-    /// The disk's `MAJOR:MINOR`.
-    device: String,
     pub(super) jmap: SocketAddr,
 }
 
 enum Running {
     Facteur(Box<Server>, SyncFaults),
     Dovecot(Box<Dovecot>),
-}
-
-/// Operations of the block device.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Counts {
-    pub(super) reads: u64,
-    pub(super) read_bytes: u64,
-    pub(super) writes: u64,
-    pub(super) flushes: u64,
 }
 
 impl Site {
@@ -81,14 +70,11 @@ impl Site {
 
     fn start(server: impl FnOnce(&Path, SocketAddr) -> Running) -> Self {
         let (disk, jmap) = (Disk::make(FileSystem::Ext4, DISK_MIB), free_address());
-        let device = fs::metadata(disk.path()).expect("a mount").dev();
-        let device = format!("{}:{}", major(device), minor(device));
-        fs::write(format!("/sys/dev/block/{device}/queue/read_ahead_kb"), "128").expect("a loop device");
+        disk.limit_read_ahead();
         Self {
             server: server(disk.path(), jmap),
             limit: None,
             disk,
-            device,
             jmap,
         }
     }
@@ -142,7 +128,7 @@ impl Site {
         evict(self.disk.path())?;
         self.limit = None;
         if let Some(reads) = reads_max {
-            let limit = Cgroup::with_reads(&self.device, reads).map_err(io::Error::other)?;
+            let limit = Cgroup::with_reads(&self.disk.device(), reads).map_err(io::Error::other)?;
             fs::write(self.limit.insert(limit).processes(), pid.to_string())?;
         }
         Ok(())
@@ -150,37 +136,6 @@ impl Site {
 
     /// Returns the result of `work`, and the operations that the disk has done meanwhile.
     pub(super) fn count<T>(&self, work: impl FnOnce(&Self) -> T) -> (T, Counts) {
-        let statistics = || -> Vec<u64> {
-            let text =
-                fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device)).expect("a block device");
-            text.split_whitespace()
-                .map(|field| field.parse().expect("a number"))
-                .collect()
-        };
-        let (before, result, after) = (statistics(), work(self), statistics());
-        // The fields are described in the kernel's `Documentation/block/stat.rst`.
-        let field = |index: usize| after[index] - before[index];
-        let counts = Counts {
-            reads: field(0),
-            read_bytes: 512 * field(2),
-            writes: field(4),
-            flushes: field(15),
-        };
-        (result, counts)
+        self.disk.count(|| work(self))
     }
-}
-
-/// Drops the files below a directory from the kernel's cache. Their names and inodes stay, which favours a server with many files.
-fn evict(directory: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            evict(&entry.path())?;
-        } else if entry.file_type()?.is_file()
-            && let Ok(file) = File::open(entry.path())
-        {
-            fadvise(&file, 0, None, Advice::DontNeed)?;
-        }
-    }
-    Ok(())
 }

@@ -90,7 +90,7 @@ fn jmap_view(site: &Site, number: usize) -> io::Result<()> {
 }
 
 /// Returns a message of 19 kB. Its header has 5 kB, of which 2 kB are random like signatures.
-pub(super) fn message(seed: u64) -> Vec<u8> {
+pub(crate) fn message(seed: u64) -> Vec<u8> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut header = Vec::new();
     for hop in 0..14 {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use disk::{Disk, DiskPath};
+use disk::{Disk, DiskPath, Reserves};
 use futures::future::BoxFuture;
 use kv::{Engine, TableId};
 use mailstore::GroupId;
@@ -38,7 +38,7 @@ use crate::{Blocking, Error, LogGap, NodeId, ReplicaId, Result, Uptime};
 pub(crate) struct SharedContext {
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) space_reserve_bytes: u64,
+    pub(crate) reserves: Reserves,
     pub(crate) log: Arc<Log>,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) transport: Arc<dyn PeerTransport>,
@@ -89,7 +89,7 @@ impl<M: Machine> Group<M> {
             options: parts.options.clone(),
             disk: Arc::clone(&parts.disk),
             log: parts.log.group(wal::GroupId(replica.0)),
-            space_reserve_bytes: parts.space_reserve_bytes,
+            reserves: parts.reserves.clone(),
             metrics: opened.raft.metrics(),
             raft: opened.raft,
             machine: opened.machine,
@@ -248,7 +248,7 @@ impl SharedContext {
             blocking: self.blocking.clone(),
             writers: self.writers.clone(),
             // The log's own reserve is at most this.
-            snapshot_reserve_bytes: self.space_reserve_bytes / 2,
+            snapshot_reserve_bytes: self.reserves.of(&snapshot_directory(replica)?) / 2,
             task_guard: None,
         };
         let purged = machine.clone();

@@ -156,7 +156,7 @@ impl SnapshotStore {
     }
 
     pub(crate) fn check_space(&self, reserve_bytes: u64) -> Result<(), SnapshotError> {
-        if self.disk.free_bytes()? >= reserve_bytes {
+        if self.disk.free_bytes(&self.directory)? >= reserve_bytes {
             return Ok(());
         }
         let (operation, path) = (disk::Operation::Write, self.directory.clone());

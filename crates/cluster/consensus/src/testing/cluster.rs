@@ -72,7 +72,7 @@ impl Cluster {
         let groups = Arc::new(Groups::new(GroupsContext {
             node: NodeId(number),
             disk: Arc::new(disk.clone()),
-            space_reserve_bytes: 1 << 20,
+            reserves: disk::Reserves::new(1 << 20),
             log: Arc::clone(&log),
             engine: Arc::clone(&tables.engine),
             transport: Arc::new(TestTransport {

@@ -232,7 +232,7 @@ async fn snapshot_that_does_not_fit_is_deferred_and_frees_its_space() {
             .await
             .expect("committed");
     }
-    let used = u64::MAX / 2 - node.disk.free_bytes().expect("known");
+    let used = u64::MAX / 2 - node.disk.free_bytes(&disk::DiskPath::root()).expect("known");
     node.disk.set_capacity_bytes(used + 2_000_000);
     group.trigger_snapshot().await.expect("asked");
     tokio::time::sleep(Duration::from_secs(20)).await;

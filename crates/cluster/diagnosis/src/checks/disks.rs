@@ -31,7 +31,11 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let full = Vec::from_iter(state.topology.nodes.keys().filter(is_full).copied());
     let refusing = refusing.map(|text| Problem::new(Check::Disks, &text, relief_of(state, &full)));
     let without_space = refusing.into_iter().chain(full.iter().map(|node| {
-        let text = format!("the disk of {} has reached its reserve", state.name(*node));
+        let directory = cluster
+            .report_of(*node)
+            .and_then(|report| report.full_directory.as_ref());
+        let which = directory.map_or(String::new(), |directory| format!(" that holds {directory}"));
+        let text = format!("the disk of {}{which} has reached its reserve", state.name(*node));
         Problem::new(Check::Disks, &text, relief_of(state, &[*node]))
     }));
     let hung = state

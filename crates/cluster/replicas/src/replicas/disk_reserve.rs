@@ -1,4 +1,4 @@
-//! Gives up leadership while this node's disk is nearly full.
+//! Gives up leadership while any disk of this node is nearly full.
 //!
 //! A node whose disk has reached its reserve rejects new mail for every account that it leads. So it transfers
 //! leadership as long as another node has free space. It only accepts leadership again when clearly more is free; this
@@ -7,6 +7,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use disk::{DiskPath, Space};
 use futures::future::{BoxFuture, join_all};
 use mailstore::GroupId;
 
@@ -33,14 +34,37 @@ impl Replicas {
         self.inner.step_down.disk_at_reserve.load(Ordering::Relaxed)
     }
 
-    /// Declines leadership while free space is below `reserve_bytes`, where new mail is rejected. Never returns;
+    /// Declines leadership while free space is below a reserve, where new mail is rejected. Never returns;
     /// cancel-safe.
-    pub fn watch_disk_space(&self, reserve_bytes: u64) -> BoxFuture<'_, ()> {
+    pub fn watch_disk_space(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             loop {
-                self.check_disk_space(reserve_bytes).await;
+                self.check_disk_space().await;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
+        })
+    }
+
+    /// Returns the directory whose file system has reached its reserve, if the data directory spans several.
+    #[must_use]
+    pub fn full_directory(&self) -> Option<DiskPath> {
+        let is_named = self.disk_at_reserve() && self.inner.content.reserves().are_several();
+        is_named.then(|| self.tightest_space().0)
+    }
+
+    fn tightest_space(&self) -> (DiskPath, Space) {
+        let reserves = self.inner.content.reserves();
+        reserves.tightest(&*self.inner.disk).unwrap_or_else(|_| {
+            // A disk whose free space cannot be read is treated as full.
+            let root = DiskPath::root();
+            let reserve_bytes = reserves.of(&root);
+            (
+                root,
+                Space {
+                    free_bytes: 0,
+                    reserve_bytes,
+                },
+            )
         })
     }
 
@@ -79,9 +103,14 @@ impl Replicas {
         blocks_quorum(views.filter(|view| view.refuses_bodies).count())
     }
 
-    async fn check_disk_space(&self, reserve_bytes: u64) {
-        // A disk whose free space cannot be read is treated as full.
-        let free_bytes = self.inner.disk.free_bytes().unwrap_or(0);
+    async fn check_disk_space(&self) {
+        let (
+            directory,
+            Space {
+                free_bytes,
+                reserve_bytes,
+            },
+        ) = self.tightest_space();
         let lacked = self.disk_at_reserve();
         let lacks = is_low_on_space(free_bytes, reserve_bytes, lacked);
         if lacks != lacked {
@@ -92,6 +121,7 @@ impl Replicas {
             self.publish_step_down();
             match lacks {
                 true => tracing::warn!(
+                    %directory,
                     free_bytes,
                     reserve_bytes,
                     "the disk has reached its reserve; transferring leadership to nodes with free space"

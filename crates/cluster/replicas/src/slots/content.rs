@@ -9,7 +9,7 @@ use consensus::{Group, MailMachine, ReplicaId};
 use futures::{StreamExt, stream};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, StoreError};
-use rpc::{ContentProgress, SlotMove};
+use rpc::{ContentProgress, FetchPurpose, SlotMove};
 use tokio::time::Instant;
 
 use crate::replicas::Replicas;
@@ -39,6 +39,7 @@ impl Replicas {
         &self,
         slots: &SlotMove,
         upto: u64,
+        purpose: FetchPurpose,
     ) -> Result<ContentProgress, StoreError> {
         let until = Instant::now() + FETCH_TIME_MAX;
         let group = self.group(slots.to)?;
@@ -54,7 +55,7 @@ impl Replicas {
             };
         }
         let all = self.scan_arriving(&group, slots, &mut scan, until).await?;
-        self.fetch_missing_of(slots, &mut scan, until).await;
+        self.fetch_missing_of(slots, &mut scan, purpose, until).await;
         Ok(ContentProgress {
             is_scanned: applied && all,
             missing: scan.missing.len() as u64,
@@ -110,14 +111,20 @@ impl Replicas {
         Ok(all)
     }
 
-    async fn fetch_missing_of(&self, slots: &SlotMove, scan: &mut ArrivalScan, until: Instant) {
+    async fn fetch_missing_of(
+        &self,
+        slots: &SlotMove,
+        scan: &mut ArrivalScan,
+        purpose: FetchPurpose,
+        until: Instant,
+    ) {
         let (from, to) = (slots.from, slots.to);
         let missing: Vec<BlobId> = scan.missing.iter().copied().collect();
         let fetches = stream::iter(missing).map(|blob| async move {
             if Instant::now() >= until {
                 return (blob, None);
             }
-            let fetched = self.content().fetch_copy(to, blob, from).await;
+            let fetched = self.content().fetch_copy(to, blob, from, purpose).await;
             let size = self.content().size_of(to, blob).ok().flatten().unwrap_or(0);
             self.throttle_fetch(size).await;
             (blob, Some(fetched))

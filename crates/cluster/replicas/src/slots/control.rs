@@ -12,7 +12,7 @@ use mailstore::time::Timestamp;
 use mailstore::{GroupId, Reply, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use rpc::{ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SubjectRows};
+use rpc::{ContentProgress, CopyProgress, FetchPurpose, SlotControl, SlotMove, SlotSubject, SubjectRows};
 use tokio::time::Instant;
 
 use crate::replicas::Replicas;
@@ -130,8 +130,18 @@ impl SlotControl for Replicas {
         self.copy_arriving(&slots, urgent).await
     }
 
-    async fn fetch_slot_content(&self, slots: SlotMove, upto: u64) -> Result<ContentProgress, StoreError> {
-        self.fetch_arriving(&slots, upto).await
+    async fn fetch_slot_content(
+        &self,
+        slots: SlotMove,
+        upto: u64,
+        may_yield: bool,
+    ) -> Result<ContentProgress, StoreError> {
+        let purpose = if may_yield {
+            FetchPurpose::Move
+        } else {
+            FetchPurpose::Urgent
+        };
+        self.fetch_arriving(&slots, upto, purpose).await
     }
 
     async fn clear_slots(&self, group: GroupId, slots: SlotSet) -> Result<bool, StoreError> {

@@ -18,8 +18,7 @@ use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
 use topology::MoveOutcome;
 
-use super::second_site::COPY_TIMEOUT;
-use crate::replicas::{BARRIER_TIMEOUT, Replicas, voters_of};
+use crate::replicas::{Replicas, voters_of};
 use crate::rounds::{GroupFailures, WaitReasons, awaited_replica};
 
 /// The source is frozen after a pass that copied at most this many subjects.
@@ -55,6 +54,15 @@ pub enum SlotStage {
     },
     /// Aborted: the source keeps the slots.
     Aborted,
+}
+
+/// The state of a move's source during a copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// It serves the slots, so the copy may take its time.
+    Serving,
+    /// Their writes wait for the copy.
+    Frozen,
 }
 
 /// Records moves and decides their outcome. The first decision is final.
@@ -207,8 +215,11 @@ impl<L: SlotLedger> SlotMover<L> {
         }
         self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from })
             .await?;
-        let copied = self.copy_once(slots, false).await?;
-        let complete = self.quorum_with_blobs(slots, copied.upto).await?.is_some();
+        let copied = self.copy_once(slots, Source::Serving).await?;
+        let complete = self
+            .quorum_with_blobs(slots, copied.upto, Source::Serving)
+            .await?
+            .is_some();
         // A pass that has not reached every subject makes progress, and does not wait.
         if copied.remaining > 0 {
             return Ok(false);
@@ -219,7 +230,7 @@ impl<L: SlotLedger> SlotMover<L> {
             "too many of its accounts have changed during the last pass"
         } else if !self
             .replicas
-            .standbys_have_copy(slots, copied.upto, COPY_TIMEOUT)
+            .standbys_have_copy(slots, copied.upto, Source::Serving)
             .await
         {
             "the second site does not have all bodies yet"
@@ -246,20 +257,20 @@ impl<L: SlotLedger> SlotMover<L> {
         self.propose_step(slots, slots.from, SlotStep::Freeze { to: slots.to })
             .await?;
         let upto = loop {
-            let copied = self.copy_once(slots, true).await?;
+            let copied = self.copy_once(slots, Source::Frozen).await?;
             if copied.remaining == 0 {
                 break copied.upto;
             }
         };
         let holders = loop {
-            match self.quorum_with_blobs(slots, upto).await? {
+            match self.quorum_with_blobs(slots, upto, Source::Frozen).await? {
                 Some(holders) => break holders,
                 None => tokio::time::sleep(FROZEN_PAUSE).await,
             }
         };
         match self
             .replicas
-            .standbys_have_copy(slots, upto, BARRIER_TIMEOUT)
+            .standbys_have_copy(slots, upto, Source::Frozen)
             .await
         {
             true => self.ledger.decide(slots.moving, &holders).await,
@@ -341,10 +352,10 @@ impl<L: SlotLedger> SlotMover<L> {
             .await
     }
 
-    async fn copy_once(&self, slots: &SlotMove, urgent: bool) -> Result<rpc::CopyProgress, StoreError> {
+    async fn copy_once(&self, slots: &SlotMove, source: Source) -> Result<rpc::CopyProgress, StoreError> {
         self.replicas
             .at_slot_leader(slots.to, |leader| async move {
-                leader.copy_slots(slots.clone(), urgent).await
+                leader.copy_slots(slots.clone(), source == Source::Frozen).await
             })
             .await
     }
@@ -354,6 +365,7 @@ impl<L: SlotLedger> SlotMover<L> {
         &self,
         slots: &SlotMove,
         upto: u64,
+        source: Source,
     ) -> Result<Option<Vec<ReplicaId>>, StoreError> {
         let Some(view) = self.view_of(slots.to).await else {
             return Err(StoreError::unavailable("the target group has no leader"));
@@ -364,7 +376,7 @@ impl<L: SlotLedger> SlotMover<L> {
         let voters = voters_of(&view);
         let asked = voters.iter().map(|(replica, node)| async move {
             let control = self.replicas.slots_of(*node)?;
-            let progress = control.fetch_slot_content(slots.clone(), upto).await;
+            let progress = control.fetch_slot_content(slots.clone(), upto, source == Source::Serving).await;
             let complete = progress
                 .inspect_err(|error| tracing::debug!(node = node.0, %error, "failed to query a replica's blob progress"))
                 .is_ok_and(|progress| progress.is_complete());

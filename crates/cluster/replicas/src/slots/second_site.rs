@@ -7,12 +7,13 @@ use futures::future::join_all;
 use rpc::SlotMove;
 use tokio::time::{sleep, timeout};
 
+use super::mover::Source;
 use crate::replicas::{BARRIER_TIMEOUT, Replicas, TOPOLOGY};
 
 /// Delay before a standby is asked again for the bodies that it lacks.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long a round waits for those bodies while the source still serves.
-pub(super) const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Replicas {
     /// Returns whether the second site has all steps so far. If not, pauses, since the caller tries again.
@@ -31,7 +32,7 @@ impl Replicas {
 
     /// Returns whether the second site has all steps so far, and the target's standby has the bodies of the rows that have arrived up
     /// to a log index. It takes them from the source's standby.
-    pub(super) async fn standbys_have_copy(&self, slots: &SlotMove, upto: u64, time_max: Duration) -> bool {
+    pub(super) async fn standbys_have_copy(&self, slots: &SlotMove, upto: u64, source: Source) -> bool {
         if !self.has_second_site() {
             return true;
         }
@@ -39,7 +40,10 @@ impl Replicas {
             let Some(control) = self.slots_of(node) else {
                 return false;
             };
-            while let Ok(progress) = control.fetch_slot_content(slots.clone(), upto).await {
+            while let Ok(progress) = control
+                .fetch_slot_content(slots.clone(), upto, source == Source::Serving)
+                .await
+            {
                 if progress.is_complete() {
                     return true;
                 }
@@ -48,6 +52,10 @@ impl Replicas {
             false
         });
         let has_copy = async { fetched.await && self.standbys_have_steps(slots).await };
+        let time_max = match source {
+            Source::Serving => COPY_TIMEOUT,
+            Source::Frozen => BARRIER_TIMEOUT,
+        };
         timeout(time_max, has_copy).await.unwrap_or(false)
     }
 }

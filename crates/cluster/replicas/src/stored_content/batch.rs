@@ -1,9 +1,14 @@
 //! Copies small blobs between replicas in batches, each with one request and one fsync.
 
+use std::collections::VecDeque;
+use std::time::Duration;
+
 use blobstore::{BlobWithSummary, Summary};
 use bytes::Bytes;
 use encryption::BodyHeader;
 use mailstore::{BlobId, GroupId, StoreError};
+use rpc::FetchPurpose;
+use tokio::time::Instant;
 
 use super::read::{SUMMARY_PENDING, summarise};
 use super::repair::FETCH_TIMEOUT;
@@ -12,26 +17,57 @@ use super::{SUMMARY_VERSION, StoredContent, store_group};
 
 /// Maximum content of a batch. A gRPC message is limited to 4 MiB.
 const BATCH_BYTES_MAX: u64 = 3 * 1024 * 1024;
+/// A batch is read in steps of this time, between which it can yield the disk.
+const STEP_TIME: Duration = Duration::from_millis(20);
+
+/// A batch that is being read.
+struct Reading {
+    group: GroupId,
+    wanted: VecDeque<BlobId>,
+    bodies: Vec<Bytes>,
+    bytes_left: u64,
+}
+
+impl Reading {
+    fn read_some(&mut self, content: &StoredContent) {
+        let began = Instant::now();
+        while began.elapsed() < STEP_TIME
+            && let Some(blob) = self.wanted.pop_front()
+        {
+            let size = content.size_of(self.group, blob).ok().flatten();
+            if let Some(size) = size.filter(|size| *size <= MEMORY_BYTES_MAX.min(self.bytes_left)) {
+                self.bytes_left -= size;
+                self.bodies
+                    .extend(content.read_stored(self.group, blob, 0..size).ok());
+            }
+        }
+    }
+}
 
 impl StoredContent {
-    /// Reads those of the blobs that are readable and fit in a batch.
+    /// Reads those of the blobs that are readable and fit in a batch, as far as that is possible before the caller gives up.
     pub(crate) async fn read_batch(
         &self,
         group: GroupId,
         blobs: Vec<BlobId>,
     ) -> Result<Vec<Bytes>, StoreError> {
-        let content = self.clone();
-        let mut bytes_left = BATCH_BYTES_MAX;
-        let read = move |blob| {
-            let size = content.size_of(group, blob).ok()?;
-            let size = size.filter(|size| *size <= MEMORY_BYTES_MAX)?;
-            bytes_left = bytes_left.checked_sub(size)?;
-            content.read_stored(group, blob, 0..size).ok()
+        let deadline = Instant::now() + FETCH_TIMEOUT / 2;
+        let mut reading = Reading {
+            group,
+            wanted: blobs.into(),
+            bodies: Vec::new(),
+            bytes_left: BATCH_BYTES_MAX,
         };
-        self.inner
-            .writers
-            .run(|| blobs.into_iter().filter_map(read).collect())
-            .await
+        while !reading.wanted.is_empty() && Instant::now() < deadline {
+            let (content, pace) = (self.clone(), self.pace_of(FetchPurpose::Refill));
+            pace.ready().await;
+            let step = move || {
+                pace.step(|| reading.read_some(&content));
+                reading
+            };
+            reading = self.inner.writers.run(step).await?;
+        }
+        Ok(reading.bodies)
     }
 
     /// Fetches a batch from the first replica that has some of the blobs. It is empty if none responds.
@@ -73,7 +109,9 @@ impl StoredContent {
             }
             Ok(stored)
         };
-        self.inner.writers.run(store).await?
+        let pace = self.pace_of(FetchPurpose::Refill);
+        pace.ready().await;
+        self.inner.writers.run(move || pace.step(store)).await?
     }
 }
 

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use mailstore::{BlobId, GroupId, StoreError};
-use rpc::ContentRequest;
+use rpc::{ContentRequest, FetchPurpose};
 
 use super::StoredContent;
 use super::receive::{Pieces, verify_id};
@@ -26,9 +27,12 @@ impl StoredContent {
         group: GroupId,
         blob: BlobId,
         from: GroupId,
+        purpose: FetchPurpose,
     ) -> Result<(), FetchFailure> {
-        // The semaphore is never closed.
-        let _permit = self.inner.fetches.acquire().await;
+        // A copy that pauses must not keep a permit from a reader. Its caller limits the concurrency.
+        let permit = (purpose == FetchPurpose::Urgent).then(|| self.inner.fetches.acquire());
+        let _permit = OptionFuture::from(permit).await;
+        self.pace_of(purpose).ready().await;
         if self
             .has_blob(group, blob)
             .map_err(|_| FetchFailure::Unreachable)?
@@ -40,10 +44,11 @@ impl StoredContent {
             group: from,
             blob,
             accepts_packed: true,
+            purpose,
         };
         let mut sources = pin!(self.sources(request));
         while let Some(chunks) = sources.next().await {
-            let stored = async { self.store_fetched(group, blob, chunks?).await };
+            let stored = async { self.store_fetched(group, blob, purpose, chunks?).await };
             let stored = tokio::time::timeout(FETCH_TIMEOUT, stored).await;
             match stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
                 Ok(()) => return Ok(()),
@@ -54,7 +59,7 @@ impl StoredContent {
                 }
             }
         }
-        self.try_fetch(group, blob).await.map_err(|_| failure)
+        self.try_fetch(group, blob, purpose).await.map_err(|_| failure)
     }
 
     /// See [`Content::adopt`](crate::Content::adopt).
@@ -68,6 +73,7 @@ impl StoredContent {
             group: from,
             blob,
             accepts_packed: false,
+            purpose: FetchPurpose::Urgent,
         };
         let mut failure = StoreError::ContentUnavailable;
         let mut sources = pin!(self.sources(request));

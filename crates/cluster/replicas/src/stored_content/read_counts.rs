@@ -1,8 +1,9 @@
-//! Counts the reads of content and their time, for metrics.
+//! Counts the reads of content and their time, for metrics and for the pacer.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use throttle::DiskPacer;
 use tokio::time::Instant;
 
 /// What a read fetches.
@@ -23,6 +24,7 @@ pub struct ReadCounts {
     summary: Total,
     page: Total,
     page_hits: AtomicU64,
+    pub(super) pacer: DiskPacer,
 }
 
 #[derive(Default)]
@@ -49,7 +51,8 @@ impl ReadCounts {
 
     pub(super) fn measure<T>(&self, kind: ReadKind, read: impl FnOnce() -> T) -> T {
         let (total, began) = (self.total(kind), Instant::now());
-        let result = read();
+        let (result, waited) = disk::with_read_time(read);
+        self.pacer.note_read(waited);
         let nanoseconds = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         total.reads.fetch_add(1, Ordering::Relaxed);
         total.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);

@@ -1,11 +1,11 @@
 //! Receives blobs from a group's leader, and serves blobs to other replicas.
 
 use blobstore::{BlobReader, PackedChunks};
-use futures::StreamExt;
-use futures::stream::try_unfold;
+use futures::stream::{once, try_unfold};
+use futures::{StreamExt, TryStreamExt};
 use mailstore::ports::{BoxStream, Piece};
 use mailstore::{BlobId, GroupId, StoreError};
-use rpc::{ContentPiece, ContentRequest};
+use rpc::{ContentPiece, ContentRequest, FetchPurpose};
 
 use super::upload::LocalUpload;
 use super::{StoredContent, store_blob, store_error, store_group};
@@ -48,6 +48,7 @@ impl StoredContent {
         &self,
         group: GroupId,
         blob: BlobId,
+        purpose: FetchPurpose,
         mut pieces: Pieces,
     ) -> Result<(), StoreError> {
         let mut upload = Box::new(self.inner.store.begin(store_group(group)));
@@ -56,30 +57,45 @@ impl StoredContent {
                 octets: content,
                 unpacked_size,
             } = piece?;
-            let pushed = self.write_to(upload, move |upload| match unpacked_size {
-                Some(len) => upload.push_packed(&PackedChunks { len, content }),
-                None => upload.push(&content),
+            let pace = self.pace_of(purpose);
+            let pushed = self.write_to(upload, move |upload| {
+                pace.step(|| match unpacked_size {
+                    Some(len) => upload.push_packed(&PackedChunks { len, content }),
+                    None => upload.push(&content),
+                })
             });
             upload = pushed.await?;
         }
-        let local = LocalUpload { upload, kept: None };
-        verify_id(local.finish_without_summary(self).await?, blob)?;
-        let content = self.clone();
-        // If the pool is full, the first listing computes the summary.
-        let _ = self
-            .inner
-            .writers
-            .run(move || content.summarise_new(group, blob, None))
-            .await;
-        Ok(())
+        let (content, pace) = (self.clone(), self.pace_of(purpose));
+        let finish = move || {
+            verify_id(content.stored(upload.finish(content.now()))?, blob)?;
+            content.summarise_new(group, blob, None);
+            Ok(())
+        };
+        self.inner.writers.run(move || pace.step(finish)).await?
     }
 
-    /// Streams a local or cached blob.
+    /// Streams a local or cached blob. A job pauses only before the first piece, so that a large blob arrives within its timeout.
     pub(crate) fn stream(&self, request: ContentRequest) -> Result<Pieces, StoreError> {
+        if request.purpose == FetchPurpose::Urgent {
+            return self.open_stream(request);
+        }
+        let (content, pace) = (self.clone(), self.pace_of(request.purpose));
+        let opened = async move {
+            pace.ready().await;
+            let pool = content.inner.writers.clone();
+            pool.run(move || pace.step(|| content.open_stream(request)))
+                .await?
+        };
+        Ok(once(opened).try_flatten().boxed())
+    }
+
+    fn open_stream(&self, request: ContentRequest) -> Result<Pieces, StoreError> {
         let ContentRequest {
             group,
             blob,
             accepts_packed,
+            purpose,
         } = request;
         let local = self.has_blob(group, blob)?.then(|| store_group(group));
         if local.is_none()
@@ -98,14 +114,16 @@ impl StoredContent {
             .ok_or(StoreError::ContentUnavailable)?;
         let reader = self.inner.store.reader(holder, &store_blob(blob), 0..u64::MAX);
         let reader = reader.map_err(|error| store_error(&error))?;
-        let pool = self.inner.writers.clone();
+        let (pool, pace) = (self.inner.writers.clone(), self.pace_of(purpose));
         let next = if accepts_packed { next_packed } else { next_plain };
-        let chunks = try_unfold((reader, pool), move |(mut reader, pool)| async move {
-            let (chunk, reader) = pool.run(move || (next(&mut reader), reader)).await?;
-            match chunk {
-                None => Ok(None),
-                Some(Ok(chunk)) => Ok(Some((chunk, (reader, pool)))),
-                Some(Err(error)) => Err(store_error(&error)),
+        let chunks = try_unfold(reader, move |mut reader| {
+            let (pool, pace) = (pool.clone(), pace.clone());
+            async move {
+                let (chunk, reader) = pool
+                    .run(move || (pace.step(|| next(&mut reader)), reader))
+                    .await?;
+                let chunk = chunk.transpose().map_err(|error| store_error(&error))?;
+                Ok(chunk.map(|chunk| (chunk, reader)))
             }
         });
         Ok(chunks.boxed())

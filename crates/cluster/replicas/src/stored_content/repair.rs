@@ -7,13 +7,13 @@ use std::time::Duration;
 use blobstore::{CompactionStep, UnixSeconds};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, GroupId, StoreError};
-use rpc::ContentRequest;
+use rpc::{ContentRequest, FetchPurpose};
 use topology::DiskUsage;
 
 use super::pages::{mail_group, page_group};
 use super::peers::ContentPeer;
 use super::{StoredContent, store_blob, store_group};
-use crate::content::{Reconciled, ReferencedBlobs};
+use crate::content::{Content, Reconciled, ReferencedBlobs};
 
 /// Timeout for fetching a blob from one replica.
 pub(super) const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ impl StoredContent {
     pub(crate) async fn fetch_missing(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {
         // The semaphore is never closed.
         let _permit = self.inner.fetches.acquire().await;
-        let fetched = self.try_fetch(group, blob).await;
+        let fetched = self.try_fetch(group, blob, FetchPurpose::Urgent).await;
         if fetched.is_err() {
             self.report_missing(group, blob);
         }
@@ -60,7 +60,13 @@ impl StoredContent {
 
     /// As [`fetch_missing`](Self::fetch_missing), but the error says whether an early retry is worthwhile. The
     /// caller limits the concurrency.
-    pub(crate) async fn try_fetch(&self, group: GroupId, blob: BlobId) -> Result<(), FetchFailure> {
+    pub(crate) async fn try_fetch(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        purpose: FetchPurpose,
+    ) -> Result<(), FetchFailure> {
+        self.pace_of(purpose).ready().await;
         if self
             .has_blob(group, blob)
             .map_err(|_| FetchFailure::Unreachable)?
@@ -74,7 +80,8 @@ impl StoredContent {
             false => FetchFailure::Lost,
         };
         for holder in holders {
-            let fetched = tokio::time::timeout(FETCH_TIMEOUT, self.fetch_from(&*holder, group, blob)).await;
+            let fetched =
+                tokio::time::timeout(FETCH_TIMEOUT, self.fetch_from(&*holder, group, blob, purpose)).await;
             match fetched {
                 Ok(Ok(())) => {
                     tracing::debug!(group = group.0, %blob, "fetched missing blob from another replica");
@@ -99,13 +106,15 @@ impl StoredContent {
         holder: &dyn ContentPeer,
         group: GroupId,
         blob: BlobId,
+        purpose: FetchPurpose,
     ) -> Result<(), StoreError> {
         let request = ContentRequest {
             group,
             blob,
             accepts_packed: true,
+            purpose,
         };
-        self.store_fetched(group, blob, holder.fetch(request).await?)
+        self.store_fetched(group, blob, purpose, holder.fetch(request).await?)
             .await
     }
 
@@ -149,7 +158,7 @@ impl StoredContent {
 
     /// Returns the number of segment files.
     pub(crate) fn segment_count(&self) -> u64 {
-        self.inner.store.usage().segments
+        self.inner.store.segment_count()
     }
 
     /// Returns the size of a local blob. May read the disk.
@@ -163,9 +172,9 @@ impl StoredContent {
         self.inner.store.group_len(store_group(group))
     }
 
-    /// Returns the free bytes above the reserve.
+    /// Returns the free bytes above the reserve of the bodies' file system.
     pub(crate) fn spare_bytes(&self) -> u64 {
-        (self.inner.free_bytes)().saturating_sub(self.inner.store.reserve_bytes())
+        self.space().spare_bytes()
     }
 
     /// Returns what the bodies take of the disk, including the cached ones of offloaded mail.

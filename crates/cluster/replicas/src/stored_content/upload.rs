@@ -13,6 +13,7 @@ use mailstore::ids::ReplicaId;
 use mailstore::ports::{BlobUpload, Packer, Piece, StoredBlob};
 use mailstore::{BlobId, GroupId, StoreError};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::arrival::KeptPieces;
@@ -20,6 +21,7 @@ use super::fanout::{Fanout, no_quorum};
 use super::peers::{AckRequirements, Followers};
 use super::read::summarise;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_group};
+use crate::content::Content;
 
 /// Content up to this size is buffered in memory and written in one go, with its summary.
 pub(super) const MEMORY_BYTES_MAX: u64 = 256 * 1024;
@@ -153,7 +155,7 @@ impl StoredContent {
         }
     }
 
-    fn stored(&self, stored: blobstore::Result<blobstore::BlobId>) -> Result<BlobId, StoreError> {
+    pub(super) fn stored(&self, stored: blobstore::Result<blobstore::BlobId>) -> Result<BlobId, StoreError> {
         let blob = stored.map_err(|error| self.change_error(&error))?;
         Ok(BlobId(blob.0))
     }
@@ -222,9 +224,11 @@ impl BlobUpload for ReplicatedUpload {
             .content
             .while_leader(self.group, local.finish(&self.content, self.group));
         let span = tracing::debug_span!("blob.store");
+        let began = Instant::now();
         let (_, (acked_by, late)) = futures::future::try_join(local, majority)
             .instrument(span)
             .await?;
+        self.content.pacer().note_write(began.elapsed());
         self.content.inner.replicated.insert(self.group, blob, acked_by);
         // Slower followers continue in the background; those that fail get the blob through repair.
         self.content

@@ -1,14 +1,16 @@
 //! What this process reports about itself.
 
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use blobstore::BlobStore;
 use diagnosis::Check;
 use futures::future::{FutureExt, join_all};
 use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
 use observability::{Metrics, State};
 use pki::Certificates;
+use replicas::Replicas;
 use rpc::{FailingJob, LastBackup, Links, Members, OffloadReport, ProcessReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
@@ -36,7 +38,9 @@ pub struct OwnReport {
     node: Option<Node>,
     members: Members,
     links: Links,
-    free_bytes: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
+    /// The bodies and the replicas of a storage node.
+    stored: Option<(BlobStore, Replicas)>,
+    data: PathBuf,
     probes: Probes,
     restart: RestartCheck,
     metrics: Option<Metrics>,
@@ -58,7 +62,7 @@ impl OwnReport {
         restart: RestartCheck,
         metrics: Option<Metrics>,
     ) -> Result<Self, Failure> {
-        let (settings, disk) = (&context.settings, context.data.disk());
+        let settings = &context.settings;
         let fixed = ProcessReport {
             name: context.name.as_str().to_owned(),
             instance: format!("{}:{}", host::name(), context.data.path().display()),
@@ -85,7 +89,8 @@ impl OwnReport {
             listeners,
             node: storage.map(|storage| storage.node.clone()),
             members: storage.map(|storage| storage.members.clone()).unwrap_or_default(),
-            free_bytes: Arc::new(move || disk.free_bytes().ok()),
+            stored: storage.map(|storage| (storage.blobs.clone(), storage.replicas.clone())),
+            data: context.data.path().to_owned(),
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
             waits: Waits::default(),
@@ -137,9 +142,19 @@ impl OwnReport {
                 .as_ref()
                 .map(webhook::report),
         );
+        let space = self.stored.as_ref().and_then(|(blobs, _)| blobs.space().ok());
+        let full = self
+            .stored
+            .as_ref()
+            .and_then(|(_, replicas)| replicas.full_directory());
+        let path_of = |part: disk::DiskPath| {
+            let path = self.data.join(part.as_str());
+            path.components().as_path().display().to_string()
+        };
         ProcessReport {
             services,
-            disk_free_bytes: self.node.as_ref().and_then(|_| (self.free_bytes)()),
+            disk_free_bytes: space.map(|space| space.free_bytes),
+            full_directory: full.map(path_of),
             ..self.without_services()
         }
     }

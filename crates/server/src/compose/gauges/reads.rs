@@ -1,8 +1,9 @@
-//! Metrics of a storage node's reads of content.
+//! Metrics of a storage node's reads of content, and of the jobs that yield to them.
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
-use replicas::{ReadKind, StoredContent};
+use replicas::{Content, ReadKind, StoredContent};
+use throttle::DiskJob;
 
 const KINDS: [(ReadKind, &str); 3] = [
     (ReadKind::Body, "body"),
@@ -33,5 +34,17 @@ pub fn observe(meter: &Meter, content: &StoredContent) {
     meter
         .u64_observable_counter("facteur_summary_page_hits")
         .with_callback(move |observer| observer.observe(paged.read_counts().page_hits(), &[]))
+        .build();
+    let pacer = content.pacer().clone();
+    meter
+        .f64_observable_counter("facteur_disk_yield_time")
+        .with_callback(move |observer| {
+            for job in DiskJob::ALL {
+                observer.observe(
+                    pacer.paused(job).as_secs_f64(),
+                    &[KeyValue::new("work", job.name())],
+                );
+            }
+        })
         .build();
 }

@@ -15,7 +15,7 @@ use crate::compose::checks::Checks;
 use crate::compose::joining::InitialState;
 use crate::compose::links::{self, LinkWatcher};
 use crate::compose::moved_nodes::KnownPeers;
-use crate::compose::storage::{self, Storage};
+use crate::compose::storage::Storage;
 use crate::compose::topology_clients::TopologyClients;
 use crate::compose::{connections, fencing, maintenance, time};
 use crate::machine::Machine;
@@ -28,15 +28,11 @@ impl Server {
         let Some(replicas) = self.storage.as_ref().map(|storage| storage.replicas.clone()) else {
             return started.cancel();
         };
-        let (stop, encryption) = (self.tasks.stop_token(), self.context.data.encryption().cloned());
+        let stop = self.tasks.stop_token();
         self.tasks.spawn(async move {
             // An interrupted start resumes at the next one.
             let starting = Box::pin(stop.run_until_cancelled_owned(Storage::start_replicas(&replicas))).await;
             if starting.transpose()?.is_some() {
-                if let Some(encryption) = encryption {
-                    let dropped = tokio::task::spawn_blocking(move || encryption.drop_unused_keys());
-                    dropped.await.or_exit(Exit::TemporaryFailure, "data keys")?;
-                }
                 started.cancel();
             }
             Ok(())
@@ -69,8 +65,8 @@ impl Server {
         let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
         let issuer = self.clients.issuers.clone();
         let (content, scripts) = (storage.content.clone(), Arc::clone(&storage.scripts));
-        let (watched, reserve) = (replicas.clone(), storage::reserve(&self.context)?);
-        tasks.spawn_until_stopped(async move { watched.watch_disk_space(reserve.content).await });
+        let watched = replicas.clone();
+        tasks.spawn_until_stopped(async move { watched.watch_disk_space().await });
         if let Some(sources) = self.clients.sources.clone() {
             tasks.spawn_until_stopped(async move { sources.run_keepalive().await });
         }
@@ -89,12 +85,12 @@ impl Server {
             node.maintain(router, stop).await;
             Ok(())
         });
-        self.maintain_blobs(reserve.content);
+        self.maintain_blobs();
         Ok(())
     }
 
     /// Spawns the compaction, the re-encryption and the scrub of the local blob store, if any.
-    fn maintain_blobs(&mut self, reserve_bytes: u64) {
+    fn maintain_blobs(&mut self) {
         let Some(storage) = &self.storage else { return };
         let (node, blobs, content) = (&storage.node, storage.blobs.clone(), storage.content.clone());
         let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
@@ -102,6 +98,7 @@ impl Server {
         tasks.spawn(blob_maintenance::compact_blobs(
             blobs.clone(),
             rate,
+            content.pacer().clone(),
             node.jobs().clone(),
             stop.clone(),
         ));
@@ -111,9 +108,10 @@ impl Server {
                 settings: Arc::new(self.context.settings.clone()),
                 data: self.context.data.path().to_owned(),
                 blobs: blobs.clone(),
-                reserve_bytes,
+                reserves: content.reserves().clone(),
+                pace: content.pacer().pace(throttle::DiskJob::Compaction),
             };
-            tasks.spawn(rotation.run(stop.clone()));
+            tasks.spawn(rotation.run(self.started.clone(), stop.clone()));
         }
         if let Some(pace) = options::storage::scrub(&self.context.settings) {
             let damaged = blob_maintenance::damage_counter(self.metrics.as_ref());
@@ -126,10 +124,12 @@ impl Server {
                 save: Arc::new(move |state| saver.save_progress(BackgroundJob::Scrub, state)),
                 now: Machine.steady_now(),
             };
+            let pacer = content.pacer().clone();
             let report = move |group, blob| content.report_missing(group, blob);
             tasks.spawn(blob_maintenance::scrub_blobs(
                 (blobs, damaged),
                 pace,
+                pacer,
                 progress,
                 report,
                 node.jobs().clone(),

@@ -14,7 +14,16 @@ const ACCOUNTS_MAX: usize = 4_096;
 /// Pending hints from applied entries for one kind of queue.
 #[derive(Default)]
 pub struct QueuesDue {
-    due: Mutex<Due>,
+    /// Accounts whose queue is not empty.
+    pub(super) accounts: Hints<BTreeSet<AccountId>>,
+    /// They are taken separately, because the scan of a cold group takes minutes.
+    pub(super) scans: Hints<Scans>,
+}
+
+/// Hints of one kind that have not been taken yet.
+#[derive(Default)]
+pub(super) struct Hints<T> {
+    pending: Mutex<T>,
     more: Notify,
 }
 
@@ -35,18 +44,16 @@ pub struct AllQueuesDue {
     pub targets: QueuesDue,
 }
 
-/// The accounts, slots and groups to check.
+/// The slots and groups to scan.
 #[derive(Default, PartialEq, Eq, Debug)]
-pub(super) struct Due {
-    /// Accounts whose queue is not empty.
-    pub(super) accounts: BTreeSet<AccountId>,
+pub(super) struct Scans {
     /// Slots whose accounts may have come from another group.
     slots: BTreeSet<Slot>,
     /// Groups that this node has become leader of.
     pub(super) groups: BTreeSet<GroupId>,
 }
 
-impl Due {
+impl Scans {
     /// Returns the slots to scan, if there are any.
     pub(super) fn slots(&self) -> Option<SlotSet> {
         let slots: SlotSet = self.slots.iter().copied().collect();
@@ -103,38 +110,38 @@ impl AllQueuesDue {
 impl QueuesDue {
     /// Schedules a check of an account.
     pub fn account(&self, account: AccountId) {
-        self.add(|due| {
-            if due.accounts.len() < ACCOUNTS_MAX {
-                due.accounts.insert(account);
-            } else {
-                due.slots.insert(account.slot());
-            }
+        let is_added = self.accounts.add(|accounts| {
+            let has_room = accounts.len() < ACCOUNTS_MAX;
+            accounts.extend(has_room.then_some(account));
+            has_room
         });
+        if !is_added {
+            self.slot(account.slot());
+        }
     }
 
     fn slot(&self, slot: Slot) {
-        self.add(|due| {
-            due.slots.insert(slot);
-        });
+        self.scans.add(|scans| scans.slots.insert(slot));
     }
 
     pub(super) fn group(&self, group: GroupId) {
-        self.add(|due| {
-            due.groups.insert(group);
-        });
+        self.scans.add(|scans| scans.groups.insert(group));
     }
+}
 
-    fn add(&self, add: impl FnOnce(&mut Due)) {
-        add(&mut self.due.lock());
+impl<T: Default + PartialEq> Hints<T> {
+    fn add<R>(&self, add: impl FnOnce(&mut T) -> R) -> R {
+        let result = add(&mut self.pending.lock());
         self.more.notify_one();
+        result
     }
 
     /// Waits for hints and takes all that arrived since the last call. Supports one caller at a time.
-    pub(super) async fn next(&self) -> Due {
+    pub(super) async fn next(&self) -> T {
         loop {
-            let due = std::mem::take(&mut *self.due.lock());
-            if due != Due::default() {
-                return due;
+            let pending = std::mem::take(&mut *self.pending.lock());
+            if pending != T::default() {
+                return pending;
             }
             self.more.notified().await;
         }
@@ -150,13 +157,14 @@ mod tests {
     #[test]
     fn hints_are_taken_once() {
         let due = QueuesDue::default();
-        assert!(due.next().now_or_never().is_none());
+        assert!(due.accounts.next().now_or_never().is_none());
         due.account(AccountId([1; 16]));
         due.group(GroupId(2));
-        let taken = due.next().now_or_never().expect("a hint is pending");
-        assert_eq!((taken.accounts.len(), taken.groups.len()), (1, 1));
-        assert_eq!(taken.slots(), None);
-        assert!(due.next().now_or_never().is_none());
+        let accounts = due.accounts.next().now_or_never().expect("a hint is pending");
+        let scans = due.scans.next().now_or_never().expect("a hint is pending");
+        assert_eq!((accounts.len(), scans.groups.len()), (1, 1));
+        assert_eq!(scans.slots(), None);
+        assert!(due.accounts.next().now_or_never().is_none() && due.scans.next().now_or_never().is_none());
     }
 
     #[test]
@@ -165,9 +173,10 @@ mod tests {
         for number in 0..=ACCOUNTS_MAX as u128 {
             due.account(AccountId(number.to_be_bytes()));
         }
-        let taken = due.next().now_or_never().expect("a hint is pending");
+        let accounts = due.accounts.next().now_or_never().expect("a hint is pending");
+        let taken = due.scans.next().now_or_never().expect("a hint is pending");
         let last = AccountId((ACCOUNTS_MAX as u128).to_be_bytes());
-        assert_eq!(taken.accounts.len(), ACCOUNTS_MAX);
+        assert_eq!(accounts.len(), ACCOUNTS_MAX);
         assert!(
             taken
                 .slots()

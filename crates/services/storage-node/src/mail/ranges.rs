@@ -134,7 +134,7 @@ pub(super) async fn local_content(
     let read = store
         .content_pool()
         .run_as(effort, move || read_some(&reader, group, &parts, policy).0);
-    let mut chunks = read.await.unwrap_or_default();
+    let mut chunks = store.disk_waits().watch(read).await.unwrap_or_default();
     // A failure within a message would cost the client its connection.
     chunks.truncate(
         chunks
@@ -352,10 +352,13 @@ async fn read_parts(
 ) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
     let (reader, wanted) = (store.clone(), parts.to_vec());
     let read = move || read_some(&reader, owner.0, &wanted, policy);
-    let (mut chunks, failure) = match lane {
-        Lane::Direct(effort) => store.content_pool().run_as(effort, read).await?,
-        Lane::Shared => store.disk_pool().run(owner.1, read).await?,
+    let first = async {
+        match lane {
+            Lane::Direct(effort) => store.content_pool().run_as(effort, read).await,
+            Lane::Shared => store.disk_pool().run(owner.1, read).await,
+        }
     };
+    let (mut chunks, failure) = store.disk_waits().watch(first).await?;
     if failure.is_some() || chunks.len() == parts.len() {
         return Ok((chunks, failure));
     }

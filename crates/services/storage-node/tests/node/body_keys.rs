@@ -265,9 +265,9 @@ async fn encrypted_messages_are_summarised_when_they_arrive() {
         &world.first_running().content,
         world.layout().slots().group_of(demo.slot()),
     );
-    let stored = content.usage().stored_bytes;
+    let stored = content.stored_bytes();
     for blob in check(&session, &messages()).await {
         content.summary(group, blob).expect("a summary");
     }
-    assert_eq!(content.usage().stored_bytes, stored);
+    assert_eq!(content.stored_bytes(), stored);
 }

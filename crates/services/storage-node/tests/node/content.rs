@@ -376,11 +376,11 @@ async fn check_summarised_on_arrival(lines: usize) {
             content.has(group, expected.blob).then_some(())
         })
         .await;
-        let stored = content.usage().stored_bytes;
+        let stored = content.stored_bytes();
         assert_eq!(
             content.summary(group, expected.blob).as_ref(),
             Ok(&expected.summary)
         );
-        assert_eq!(content.usage().stored_bytes, stored, "{name}");
+        assert_eq!(content.stored_bytes(), stored, "{name}");
     }
 }

@@ -126,7 +126,7 @@ async fn shortage_of_space_sweeps_all_groups_once_and_promptly() {
         assert_eq!(swept(&world, &owners), [true, false, false, false]);
         let capacity = 1 << 30;
         disk.set_capacity_bytes(capacity);
-        let usage = content.usage();
+        let usage = content.space();
         disk.set_capacity_bytes(capacity - usage.free_bytes + usage.reserve_bytes);
         tokio::time::sleep(Duration::from_secs(61)).await;
         assert_eq!(swept(&world, &owners), [true; 4]);

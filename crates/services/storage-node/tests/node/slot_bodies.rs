@@ -68,7 +68,7 @@ async fn target_is_incomplete_until_it_has_a_body_or_every_source_lacks_it() {
         let first = stage.replicas(1).expect("the node is running");
         let progress = async || {
             first
-                .fetch_slot_content(slots.clone(), upto)
+                .fetch_slot_content(slots.clone(), upto, true)
                 .await
                 .expect("a replica")
         };

@@ -176,7 +176,7 @@ async fn full_follower_redirects_to_the_leader() {
 pub(crate) fn leave_free(world: &World, bytes: u64) {
     let disk = &world.first().disk;
     disk.set_capacity_bytes(u64::MAX / 2);
-    let used = u64::MAX / 2 - disk.free_bytes().expect("the disk works");
+    let used = u64::MAX / 2 - disk.free_bytes(&disk::DiskPath::root()).expect("the disk works");
     disk.set_capacity_bytes(used + bytes);
 }
 

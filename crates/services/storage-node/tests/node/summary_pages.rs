@@ -298,7 +298,7 @@ async fn pages_give_way_to_mail_and_expire() {
     restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
     let (disk, reserve) = (&world.first().disk, world.first().options.blobs.reserve_bytes);
     disk.set_capacity_bytes(1 << 40);
-    let used = (1 << 40) - disk::Disk::free_bytes(disk).expect("the disk works");
+    let used = (1 << 40) - disk::Disk::free_bytes(disk, &disk::DiskPath::root()).expect("the disk works");
     disk.set_capacity_bytes(used + reserve + reserve / 4);
     assert_eq!(FirstPage::of(&world).await.entries(), 64);
     world.first_running().node.reconcile_content().await;

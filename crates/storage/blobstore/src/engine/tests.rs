@@ -310,7 +310,7 @@ impl CrashTest {
     }
 
     fn batch_on_a_full_disk(&mut self, store: &BlobStore) -> Result<()> {
-        let free = self.disk.mount().free_bytes()?;
+        let free = self.disk.mount().free_bytes(&DiskPath::root())?;
         let used = CAPACITY_BYTES - free;
         self.disk.set_capacity_bytes(used + self.random.below(3000));
         let done = self.batch(store);

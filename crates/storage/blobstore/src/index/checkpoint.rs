@@ -1,12 +1,13 @@
 //! The checkpoint: the file that names the runs of the index, and the position in the segments that they reflect.
 //!
 //! ```text
-//! file   bytes u32 | crc32c u32 | magic 8 bytes | salt u64 | segment | offset | runs | totals | segments
+//! file   bytes u32 | crc32c u32 | magic 8 bytes | salt u64 | segment | offset | runs | totals | segments | their lengths
 //! runs   count | for each, the newest first: number | bytes | directory crc32c | count | forgotten groups
 //! ```
 //!
-//! Numbers without a type are LEB128. Release 1a5e192b omits and ignores the segments. Earlier releases keep their whole index in a file of the same name, which begins
-//! in the same way with another magic. Each version therefore discards the other's index and rebuilds its own.
+//! Numbers without a type are LEB128. Releases up to 0.4.0 omit and ignore the lengths, and release 1a5e192b also the segments. Earlier
+//! releases keep their whole index in a file of the same name, which begins in the same way with another magic. Each version therefore
+//! discards the other's index and rebuilds its own.
 
 use disk::{Disk, DiskPath};
 
@@ -23,6 +24,9 @@ const MAGIC: [u8; 8] = *b"FBINDEX3";
 const EARLIER_MAGIC: [u8; 8] = *b"FBINDEX2";
 const HEAD_BYTES: usize = 8;
 
+/// Segments in ascending order, each with its length in bytes, rounded up to a sector, if that is known.
+pub(crate) type SegmentList = Vec<(SegmentId, Option<u64>)>;
+
 /// The content of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
@@ -30,8 +34,8 @@ pub(crate) struct Checkpoint {
     pub(crate) position: Position,
     pub(super) runs: Vec<RunInfo>,
     pub(super) totals: Totals,
-    /// The segments that existed, in ascending order; empty if unknown.
-    pub(crate) segments: Vec<SegmentId>,
+    /// The segments that existed; empty if unknown.
+    pub(super) segments: SegmentList,
 }
 
 /// A checkpoint file with a valid checksum.
@@ -78,9 +82,19 @@ impl StoredCheckpoint {
 impl Checkpoint {
     /// Returns whether a segment precedes the position but was absent then, so that its blobs are not in the index.
     pub(crate) fn overlooks(&self, segment: SegmentId) -> bool {
-        segment <= self.position.0
-            && !self.segments.is_empty()
-            && self.segments.binary_search(&segment).is_err()
+        segment <= self.position.0 && !self.segments.is_empty() && self.listed(segment).is_none()
+    }
+
+    /// Returns the length that a segment had, rounded up to a sector, if it was sealed.
+    pub(crate) fn sealed_len(&self, segment: SegmentId) -> Option<u64> {
+        self.listed(segment).filter(|_| segment < self.position.0)?.1
+    }
+
+    fn listed(&self, segment: SegmentId) -> Option<&(SegmentId, Option<u64>)> {
+        let at = self
+            .segments
+            .binary_search_by_key(&segment, |(listed, _)| *listed);
+        self.segments.get(at.ok()?)
     }
 
     /// Durably replaces the checkpoint file.
@@ -116,7 +130,10 @@ impl Checkpoint {
         }
         self.totals.encode(out);
         put_varints(out, [self.segments.len() as u64]);
-        put_varints(out, self.segments.iter().map(|segment| segment.0));
+        put_varints(out, self.segments.iter().map(|(segment, _)| segment.0));
+        let lengths = Vec::from_iter(self.segments.iter().map_while(|(_, len)| *len));
+        put_varints(out, [lengths.len() as u64]);
+        put_varints(out, lengths);
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
@@ -132,9 +149,48 @@ impl Checkpoint {
             position: (SegmentId(reader.varint()?), reader.varint()?),
             runs: reader.list(run)?,
             totals: Totals::decode(reader)?,
-            segments: reader
-                .list(|segment| segment.varint().map(SegmentId))
-                .unwrap_or_default(),
+            segments: decode_segments(reader),
         })
+    }
+}
+
+fn decode_segments(reader: &mut Reader<'_>) -> SegmentList {
+    let segments: Vec<u64> = reader.list(|segment| segment.varint()).unwrap_or_default();
+    let lengths: Vec<u64> = reader.list(|len| len.varint()).unwrap_or_default();
+    let mut lengths = lengths.into_iter();
+    let segments = segments.into_iter();
+    segments
+        .map(|segment| (SegmentId(segment), lengths.next()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn encoded(lengths: [Option<u64>; 2]) -> Vec<u8> {
+        let checkpoint = Checkpoint {
+            position: (SegmentId(4), 512),
+            runs: Vec::new(),
+            totals: Totals::default(),
+            segments: [3, 4].map(SegmentId).into_iter().zip(lengths).collect(),
+        };
+        let mut bytes = Vec::new();
+        checkpoint.encode(&mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn lengths_follow_what_earlier_releases_write() {
+        let earlier = [4, 0x80, 4, 0, 0, 0, 0, 0, 0, 2, 3, 4];
+        let current = encoded([Some(1024), Some(512)]);
+        assert!(current.starts_with(&earlier), "{current:?}");
+        let sealed_lengths = |bytes: &[u8]| {
+            let checkpoint = Checkpoint::decode(&mut Reader::new(bytes)).unwrap();
+            [2, 3, 4].map(|segment| checkpoint.sealed_len(SegmentId(segment)))
+        };
+        assert_eq!(sealed_lengths(&current), [None, Some(1024), None]);
+        assert_eq!(sealed_lengths(&earlier), [None; 3]);
+        assert_eq!(sealed_lengths(&encoded([None; 2])), [None; 3]);
     }
 }

@@ -11,8 +11,8 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use super::layer::{Cursor, Layer};
 use super::run::{Run, RunFiles, RunInfo, RunWriter};
 use super::totals::Totals;
-use super::{Checkpoint, Index, Position, State, keys_after, keys_of};
-use crate::{BlobStoreOptions, Error, Result, SegmentId};
+use super::{Checkpoint, Index, Position, SegmentList, State, keys_after, keys_of};
+use crate::{BlobStoreOptions, Error, Result};
 
 /// The state of the files.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub(crate) struct IndexWriter<'i> {
 
 /// The position, totals and segments of the index when its changes were frozen.
 #[derive(Debug, Clone)]
-pub(crate) struct Frozen(Position, Totals, Vec<SegmentId>);
+pub(crate) struct Frozen(Position, Totals, SegmentList);
 
 impl Index {
     /// Opens the index of a checkpoint. Without one, or if any of its runs is unusable, the index is empty.
@@ -125,7 +125,7 @@ impl IndexWriter<'_> {
 
     /// Freezes the recent changes, which must reflect exactly the records of `segments` before `position`. Returns `None`
     /// if the checkpoint is up to date.
-    pub(crate) fn freeze(&mut self, position: Position, segments: Vec<SegmentId>) -> Result<Option<Frozen>> {
+    pub(crate) fn freeze(&mut self, position: Position, segments: SegmentList) -> Result<Option<Frozen>> {
         self.release_forgotten()?;
         let mut state = self.index.write();
         state.changes = 0;
@@ -133,7 +133,8 @@ impl IndexWriter<'_> {
             let frozen = Layer::Memory(Arc::new(std::mem::take(&mut state.recent)));
             state.older = [frozen].into_iter().chain(state.older.iter().cloned()).collect();
         }
-        let is_saved = self.position() == Some(position) && unsaved(&state.older) == 0;
+        let is_current = |saved: &Frozen| saved.0 == position && saved.2 == segments;
+        let is_saved = self.saved.checkpoint.as_ref().is_some_and(is_current) && unsaved(&state.older) == 0;
         Ok((!is_saved).then(|| Frozen(position, state.totals.clone(), segments)))
     }
 
@@ -171,7 +172,8 @@ impl IndexWriter<'_> {
         for (at, layer) in layers.iter().enumerate().skip(first) {
             bytes += layer.run().map_or(0, |run| run.info.bytes);
             // The inputs stay until the output is complete, and mail needs space meanwhile.
-            if layer.pages() <= pages && bytes <= self.index.files.disk.free_bytes()? / 2 {
+            if layer.pages() <= pages && bytes <= self.index.files.disk.free_bytes(&self.index.files.dir)? / 2
+            {
                 due = Some(first..at + 1);
             }
             pages += layer.pages();

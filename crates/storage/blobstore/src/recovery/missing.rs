@@ -53,6 +53,10 @@ pub(super) fn find(
     let mut truncated = Vec::new();
     for segment in names.iter().filter_map(|name| parse_index_name(name)) {
         if let Some(file) = candidates.get(&segment) {
+            if file.header.is_none() {
+                // The checkpoint has confirmed its length.
+                continue;
+            }
             let (offset, len) = (file.len, files.truncated_bytes(segment, file.len)?);
             if len == 0 {
                 continue;

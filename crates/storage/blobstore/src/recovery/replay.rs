@@ -7,7 +7,7 @@ use crate::engine::blob;
 use crate::format::{ManifestEntry, RecordKind};
 use crate::index::{Blob, Index, Key, Location, Position, keys_after, parts_of};
 use crate::scan::{Record, ScanResult};
-use crate::segments::SegmentUse;
+use crate::segments::{SegmentUse, with_lengths};
 use crate::{BlobStoreOptions, Error, Result, SegmentId, SummaryVersion};
 
 /// Number of runs above which a replay merges them. A short replay leaves that to the running store.
@@ -67,7 +67,7 @@ impl Replay {
         }
         let mut writer = self.index.writer();
         let mut save = || {
-            if let Some(frozen) = writer.freeze(position, self.segments.keys().copied().collect())? {
+            if let Some(frozen) = writer.freeze(position, with_lengths(&self.segments))? {
                 writer.save(frozen)?;
             }
             while writer.run_count() > RUNS_MAX && writer.merge_step()? {}

@@ -15,7 +15,7 @@ fn below_reserve_uploads_fail_but_reclamation_works() {
     let blobs: Vec<BlobId> = (0..30)
         .map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(1)).unwrap())
         .collect();
-    let used = u64::MAX / 2 - disk.free_bytes().unwrap();
+    let used = u64::MAX / 2 - disk.free_bytes(&disk::DiskPath::root()).unwrap();
     // A message that fits the disk but would eat into the reserve is refused.
     disk.set_capacity_bytes(used + options().reserve_bytes + 10_000);
     store.put(ONE, &noise(2000), UnixSeconds(5)).unwrap();
@@ -28,7 +28,7 @@ fn below_reserve_uploads_fail_but_reclamation_works() {
     let kept = |blob: &BlobId| *blob == blobs[7];
     assert_eq!(store.sweep(ONE, &kept, UnixSeconds(50)).unwrap().kept, 2);
     while store.compaction_step().unwrap() != CompactionStep::Idle {}
-    assert!(!store.is_below_reserve().unwrap());
+    assert!(!store.space().unwrap().is_below_reserve());
     store.put(ONE, &noise(30_000), NOW).unwrap();
     assert_eq!(store.read(ONE, &blobs[7], 0..u64::MAX).unwrap(), noise(20_007));
 }

@@ -1,6 +1,7 @@
 //! Integration tests of `blobstore`, linked as one binary.
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
+mod cold;
 mod crash;
 mod disk_index;
 mod faults;

@@ -8,10 +8,14 @@ use std::path::{Path, PathBuf};
 use disk::DiskPath;
 use encryption::{DataKeyNumber, FileHeader, HEADER_BYTES};
 
+use crate::file_systems::LOST_AND_FOUND;
+
 /// Directories that hold storage engine files.
 pub const PARTS: [&str; 4] = ["log", "snapshots", "blobs", "placement"];
-/// The parts that are never empty once a data directory has been in use for a while.
-pub const NONEMPTY_PARTS: [&str; 3] = ["log", "snapshots", "blobs"];
+/// The part with the message bodies, which has too many files for a start to read.
+pub const BODIES: &str = "blobs";
+/// The other parts that are never empty once a data directory has been in use for a while.
+pub const NONEMPTY_PARTS: [&str; 2] = ["log", "snapshots"];
 
 /// A storage engine file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,33 +39,46 @@ impl StoredFile {
 ///
 /// Fails if an existing file or directory cannot be read.
 pub fn files(data: &Path) -> io::Result<Vec<StoredFile>> {
+    inspect(data, &paths(data, &PARTS)?)
+}
+
+/// Lists the files in these parts, without reading them.
+///
+/// # Errors
+///
+/// Fails if an existing directory cannot be read.
+pub fn paths(data: &Path, parts: &[&str]) -> io::Result<Vec<DiskPath>> {
     let mut found = Vec::new();
-    let mut directories: Vec<PathBuf> = PARTS.iter().map(PathBuf::from).collect();
+    let mut directories: Vec<PathBuf> = parts.iter().map(PathBuf::from).collect();
     while let Some(directory) = directories.pop() {
         let Some(entries) = unless_missing(fs::read_dir(data.join(&directory)))? else {
             continue;
         };
         for entry in entries {
-            let path = directory.join(entry?.file_name());
-            let Some(metadata) = unless_missing(fs::metadata(data.join(&path)))? else {
-                continue;
-            };
-            if metadata.is_dir() {
-                directories.push(path);
+            let entry = entry?;
+            if entry.file_name() == LOST_AND_FOUND {
                 continue;
             }
-            // No engine creates such a name.
-            let name = path.to_str().and_then(|path| DiskPath::new(path).ok());
-            if let (Some(name), Some(key)) = (name, unless_missing(key_of(&data.join(&path)))?) {
-                found.push(StoredFile {
-                    path: name,
-                    bytes: metadata.len(),
-                    key,
-                });
+            let path = directory.join(entry.file_name());
+            if !entry.file_type().is_ok_and(|kind| kind.is_file()) && data.join(&path).is_dir() {
+                directories.push(path);
+            } else {
+                // No engine creates another name.
+                found.extend(path.to_str().and_then(|path| DiskPath::new(path).ok()));
             }
         }
     }
     Ok(found)
+}
+
+/// Reads the headers of files, skipping those that have been deleted.
+///
+/// # Errors
+///
+/// Fails if an existing file cannot be read.
+pub fn inspect(data: &Path, paths: &[DiskPath]) -> io::Result<Vec<StoredFile>> {
+    let found = paths.iter().map(|path| unless_missing(read_header(data, path)));
+    found.filter_map(Result::transpose).collect()
 }
 
 /// Returns the data keys that the files use.
@@ -69,12 +86,16 @@ pub fn keys(files: &[StoredFile]) -> BTreeSet<DataKeyNumber> {
     files.iter().filter_map(|file| file.key).collect()
 }
 
-fn key_of(path: &Path) -> io::Result<Option<DataKeyNumber>> {
+fn read_header(data: &Path, path: &DiskPath) -> io::Result<StoredFile> {
+    let file = File::open(data.join(path.as_str()))?;
+    let bytes = file.metadata()?.len();
     let mut beginning = Vec::with_capacity(HEADER_BYTES);
-    File::open(path)?
-        .take(HEADER_BYTES as u64)
-        .read_to_end(&mut beginning)?;
-    Ok(FileHeader::read(&beginning).map(|header| header.key()))
+    file.take(HEADER_BYTES as u64).read_to_end(&mut beginning)?;
+    Ok(StoredFile {
+        path: path.clone(),
+        bytes,
+        key: FileHeader::read(&beginning).map(|header| header.key()),
+    })
 }
 
 fn unless_missing<T>(found: io::Result<T>) -> io::Result<Option<T>> {

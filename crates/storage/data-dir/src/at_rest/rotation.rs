@@ -7,16 +7,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use blobstore::{BlobStore, CompactionStep, Error as BlobError};
-use disk::Disk;
+use disk::Reserves;
 use encryption::DataKeyNumber;
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use log_lines::with_causes;
 use settings::Settings;
+use throttle::DiskPace;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::inventory::{self, StoredFile};
+use super::inventory::{self, BODIES, StoredFile};
 use super::{Encryption, REQUEST_FILE, is_requested, masters};
 use crate::blob_maintenance::pause_after;
 
@@ -26,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// Rate limit for re-encryption, which leaves I/O capacity for clients.
 const BYTES_PER_SECOND_MAX: u64 = 32 * 1024 * 1024;
-
-const BODIES: &str = "blobs";
+/// Number of files whose headers are read in one step.
+const STEP_FILES: usize = 16;
 
 /// The key rotation task.
 #[derive(Clone)]
@@ -37,45 +38,60 @@ pub struct KeyRotation {
     /// The data directory.
     pub data: PathBuf,
     pub blobs: BlobStore,
-    /// Free space to preserve on its disk, in bytes.
-    pub reserve_bytes: u64,
+    /// Free space to preserve.
+    pub reserves: Reserves,
+    /// Makes it yield the disks to users.
+    pub pace: DiskPace,
 }
 
 impl KeyRotation {
     /// Keeps all files encrypted with the newest data key, and the data keys wrapped with the first master key, until
-    /// `stop`.
+    /// `stop`. Once the replicas have `started`, it also drops the data keys that no file needs.
     ///
     /// # Errors
     ///
     /// Fails on a disk error while rewriting a file. What is durable is then unknown until a restart.
-    pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
+    pub fn run(
+        self,
+        started: CancellationToken,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
-            let mut ticks = tokio::time::interval(POLL_INTERVAL);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            // The data keys with which all blobs, and all files, have been rewritten.
-            let (mut bodies, mut all) = (None, None);
-            loop {
-                tokio::select! {
-                    () = stop.cancelled() => return Ok(()),
-                    _ = ticks.tick() => {}
-                }
-                let newest = self.blocking(|this| this.refresh_keys()).await?;
-                if all == Some(newest) {
-                    continue;
-                }
-                let outdated = self.outdated(newest).await?;
-                if outdated.is_empty() {
-                    tracing::info!(key = newest.0, "all files are encrypted with the newest data key");
-                    all = Some(newest);
-                    continue;
-                }
-                // Interrupted work resumes at the next start.
-                let renewing = self.renew(outdated, (newest, &mut bodies));
-                if let Some(renewed) = stop.run_until_cancelled(renewing).await {
-                    renewed?;
-                }
-            }
+            let both = futures::future::try_join(self.drop_unused_keys(started), self.keep_current());
+            // Interrupted work resumes at the next start.
+            stop.run_until_cancelled(both).await.transpose().map(drop)
         })
+    }
+
+    async fn drop_unused_keys(&self, started: CancellationToken) -> Result<(), Failure> {
+        if self.encryption.used_at_start.is_none() {
+            return Ok(());
+        }
+        started.cancelled().await;
+        let bodies = self.inventory(&[BODIES]).await?;
+        self.blocking(move |this| this.encryption.drop_unused_keys(&bodies))
+            .await
+    }
+
+    async fn keep_current(&self) -> Result<(), Failure> {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The data keys with which all blobs, and all files, have been rewritten.
+        let (mut bodies, mut all) = (None, None);
+        loop {
+            ticks.tick().await;
+            let newest = self.blocking(|this| this.refresh_keys()).await?;
+            if all == Some(newest) {
+                continue;
+            }
+            let outdated = self.outdated(newest).await?;
+            if outdated.is_empty() {
+                tracing::info!(key = newest.0, "all files are encrypted with the newest data key");
+                all = Some(newest);
+                continue;
+            }
+            self.renew(outdated, (newest, &mut bodies)).await?;
+        }
     }
 
     /// Reloads the master keys and adds a data key if one is requested. Returns the newest data key.
@@ -112,10 +128,23 @@ impl KeyRotation {
         keys.newest()
     }
 
+    /// Reads the headers of the files in these parts.
+    async fn inventory(&self, parts: &'static [&str]) -> Result<Vec<StoredFile>, Failure> {
+        let paths = self.step(move |this| inventory::paths(&this.data, parts)).await?;
+        let mut files = Vec::new();
+        for some in paths.or_exit(Exit::Io, "data directory")?.chunks(STEP_FILES) {
+            let some = some.to_vec();
+            let found = self
+                .step(move |this| inventory::inspect(&this.data, &some))
+                .await?;
+            files.extend(found.or_exit(Exit::Io, "data directory")?);
+        }
+        Ok(files)
+    }
+
     /// Returns the files that are not encrypted with the newest data key.
     async fn outdated(&self, newest: DataKeyNumber) -> Result<Vec<StoredFile>, Failure> {
-        let files = self.blocking(|this| inventory::files(&this.data)).await?;
-        let mut files = files.or_exit(Exit::Io, "data directory")?;
+        let mut files = self.inventory(&inventory::PARTS).await?;
         files.retain(|file| file.key != Some(newest));
         let bytes = files.iter().map(|file| file.bytes).sum();
         self.encryption.waiting_bytes.store(bytes, Ordering::Relaxed);
@@ -153,7 +182,7 @@ impl KeyRotation {
             Err(error) => return compaction_failed(error),
         };
         loop {
-            let step = self.blocking(move |this| this.blobs.rewrite_step(last));
+            let step = self.step(move |this| this.blobs.rewrite_step(last));
             match step.await? {
                 Ok(CompactionStep::Copied(bytes)) => self.record_progress(bytes).await,
                 Ok(CompactionStep::Removed(_)) => {}
@@ -166,9 +195,10 @@ impl KeyRotation {
     /// Re-encrypts one file. Returns `false` if the disk lacks the space.
     async fn renew_file(&self, file: StoredFile) -> Result<bool, Failure> {
         let bytes = file.bytes;
-        let renewed = self.blocking(move |this| {
+        let renewed = self.step(move |this| {
             let disk = &this.encryption.disk;
-            match disk.free_bytes()? < this.reserve_bytes.saturating_add(file.bytes) {
+            let space = this.reserves.space(disk, &file.path.parent())?;
+            match space.free_bytes < space.reserve_bytes.saturating_add(file.bytes) {
                 true => Ok(false),
                 false => disk.reencrypt(&file.path).map(|()| true),
             }
@@ -193,6 +223,15 @@ impl KeyRotation {
         let left = waiting.load(Ordering::Relaxed).saturating_sub(bytes);
         waiting.store(left, Ordering::Relaxed);
         tokio::time::sleep(pause_after(bytes, BYTES_PER_SECOND_MAX)).await;
+    }
+
+    /// Runs blocking work on the disks, after any pause for users.
+    async fn step<T: Send + 'static>(
+        &self,
+        act: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.pace.ready().await;
+        self.blocking(|this| this.pace.step(|| act(this))).await
     }
 
     /// Runs `act` on the blocking thread pool.

@@ -129,3 +129,21 @@ fn acknowledged_blobs_survive() {
         fixture.assert_hidden(&path("blobs"), MARKER);
     }
 }
+
+#[test]
+fn start_reads_no_header_of_an_old_segment() {
+    let reads_of_start = |bodies: u64| {
+        let fixture = DiskFixture::new(1);
+        let open = || blobstore::Engine::open(Arc::new(fixture.mount().0), path("blobs"), blob_options());
+        let store = BlobStore::inline(open().unwrap().0);
+        for number in 0..bodies {
+            store_body(&store, number).unwrap();
+            store.seal().unwrap();
+        }
+        drop(store);
+        let before = fixture.disk.read_count();
+        assert!(open().unwrap().1.from_checkpoint);
+        fixture.disk.read_count() - before
+    };
+    assert!(reads_of_start(105) < reads_of_start(5) + 20);
+}

@@ -382,6 +382,24 @@ pub(super) const DISK: Label = Label {
     values: Values::Listed(&["total", "free", "reserve"]),
 };
 
+pub(super) const DIRECTORY: Label = Label {
+    name: "directory",
+    values: Values::Listed(&[".", "blobs", "log", "snapshots", "tables", "text"]),
+};
+
+pub(super) const DISK_JOB: Label = Label {
+    name: "work",
+    values: Values::Listed(&[
+        "backup",
+        "compaction",
+        "indexing",
+        "move",
+        "offload",
+        "refill",
+        "scrub",
+    ]),
+};
+
 pub(super) const CONTENT: Label = Label {
     name: "kind",
     values: Values::Listed(&["body", "summary", "page"]),

@@ -109,10 +109,10 @@ fn full_disk_reports_no_space_and_recovers() {
         file.write_all_at(&[1; 1001], 0),
         Err(Error::NoSpace { .. })
     ));
-    assert_eq!(disk.free_bytes().unwrap(), 0);
+    assert_eq!(disk.free_bytes(&DiskPath::root()).unwrap(), 0);
     disk.set_capacity_bytes(2000);
     file.write_all_at(&[1; 1001], 0).unwrap();
-    assert_eq!(disk.free_bytes().unwrap(), 999);
+    assert_eq!(disk.free_bytes(&DiskPath::root()).unwrap(), 999);
 }
 
 #[test]

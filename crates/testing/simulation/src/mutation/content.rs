@@ -12,8 +12,8 @@ use mailstore::ports::{BlobUpload, StoredBlob};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use replicas::{
-    BackgroundJob, Content, ContentPeer, ContentPlacement, ContentUsage, Followers, Purpose, Reconciled,
-    ReferencedBlobs, SummaryReader,
+    BackgroundJob, Content, ContentPeer, ContentPlacement, Followers, Purpose, Reconciled, ReferencedBlobs,
+    SummaryReader,
 };
 
 use super::Mutation;
@@ -185,8 +185,20 @@ impl Content for MutatedContent {
         self.inner.is_full()
     }
 
-    fn usage(&self) -> ContentUsage {
-        self.inner.usage()
+    fn space(&self) -> disk::Space {
+        self.inner.space()
+    }
+
+    fn space_of(&self, directory: &disk::DiskPath) -> disk::Space {
+        self.inner.space_of(directory)
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.inner.stored_bytes()
+    }
+
+    fn pacer(&self) -> &throttle::DiskPacer {
+        self.inner.pacer()
     }
 }
 

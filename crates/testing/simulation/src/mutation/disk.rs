@@ -50,8 +50,8 @@ impl Disk for LazyDisk {
         self.disk.sync_dir(dir)
     }
 
-    fn free_bytes(&self) -> disk::Result<u64> {
-        self.disk.free_bytes()
+    fn free_bytes(&self, dir: &DiskPath) -> disk::Result<u64> {
+        self.disk.free_bytes(dir)
     }
 }
 

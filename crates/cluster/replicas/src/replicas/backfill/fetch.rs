@@ -7,6 +7,7 @@ use futures::{StreamExt, stream};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
+use rpc::FetchPurpose;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -120,7 +121,7 @@ impl Replicas {
         let (content, limiter) = (&self.inner.content, &self.inner.fetch_limiter);
         let streams = stream::iter(rest).map(|blob| async move {
             limiter.ready().await;
-            let fetched = content.try_fetch(group, blob).await;
+            let fetched = content.try_fetch(group, blob, FetchPurpose::Refill).await;
             limiter.charge(content.size_of(group, blob).ok().flatten().unwrap_or(0));
             (blob, fetched)
         });

@@ -142,7 +142,9 @@ impl Replicas {
         for link in nodes.iter().filter_map(|node| self.peer(*node)) {
             let fetched = timeout(
                 BODY_TIMEOUT,
-                self.inner.content.fetch_from(&*link.content, id, blob),
+                self.inner
+                    .content
+                    .fetch_from(&*link.content, id, blob, rpc::FetchPurpose::Urgent),
             )
             .await;
             match fetched.unwrap_or(Err(StoreError::unavailable("a survivor does not send a body"))) {

@@ -189,12 +189,12 @@ async fn only_one_read_waits_for_a_bucket_that_keeps_stalling() {
 async fn old_mail_is_read_without_filling_a_nearly_full_disk() {
     let site = Site::new(1).await.offloaded().await;
     let content = &site.world.first_running().content;
-    let reserve = content.usage().reserve_bytes;
+    let reserve = content.space().reserve_bytes;
     for free in [reserve + MIB, reserve - 1] {
         leave_free(&site.world, free);
-        let stored = content.usage().stored_bytes;
+        let stored = content.stored_bytes();
         site.assert_inbox_of(DEMO).await;
-        assert_eq!(content.usage().stored_bytes, stored);
+        assert_eq!(content.stored_bytes(), stored);
         super::empty_caches(&site.world);
         assert!(!content.is_cached(BlobId::of(&site.messages[4])));
     }
@@ -217,7 +217,7 @@ async fn the_cache_leaves_a_disk_that_mail_has_nearly_filled() {
     site.assert_inbox_of(DEMO).await;
     site.pass(Duration::from_secs(10)).await;
     assert!(is_cached());
-    leave_free(&site.world, content.usage().reserve_bytes + 60 * MIB);
+    leave_free(&site.world, content.space().reserve_bytes + 60 * MIB);
     site.pass(Duration::from_secs(10)).await;
     assert!(!is_cached());
     site.assert_inbox_of(DEMO).await;

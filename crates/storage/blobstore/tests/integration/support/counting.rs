@@ -13,6 +13,8 @@ use sim_disk::SimDisk;
 pub struct Reads {
     segments: AtomicU64,
     indexes: AtomicU64,
+    opened: Mutex<Vec<DiskPath>>,
+    positions: Mutex<Vec<(DiskPath, u64)>>,
     /// If set, each sync of a segment sends a channel here, and returns when that is dropped.
     pub syncs: Mutex<Option<SyncSender<SyncSender<()>>>>,
 }
@@ -21,6 +23,16 @@ impl Reads {
     /// Returns the number of open files. Each holds a reference, as do the disk and the caller.
     pub fn open_files(self: &Arc<Self>) -> usize {
         Arc::strong_count(self) - 2
+    }
+
+    /// Returns the files that were opened since the last call.
+    pub fn take_opened(&self) -> Vec<DiskPath> {
+        std::mem::take(&mut self.opened.lock())
+    }
+
+    /// Returns where each read has begun since the last call.
+    pub fn take_positions(&self) -> Vec<(DiskPath, u64)> {
+        std::mem::take(&mut self.positions.lock())
     }
 
     /// Returns the bytes read from segments and from all other files since the last call.
@@ -50,6 +62,7 @@ impl CountingDisk {
     fn counted(&self, path: &DiskPath, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
         Arc::new(CountingFile {
             file,
+            path: path.clone(),
             reads: Arc::clone(&self.reads),
             is_segment: path.to_string().ends_with(".blobs"),
         })
@@ -62,7 +75,12 @@ impl Disk for CountingDisk {
     }
 
     fn open(&self, path: &DiskPath) -> Result<Arc<dyn DiskFile>> {
+        self.reads.opened.lock().push(path.clone());
         self.disk.open(path).map(|file| self.counted(path, file))
+    }
+
+    fn len_hint(&self, path: &DiskPath) -> Result<u64> {
+        self.disk.len_hint(path)
     }
 
     fn rename(&self, from: &DiskPath, to: &DiskPath) -> Result<()> {
@@ -85,14 +103,15 @@ impl Disk for CountingDisk {
         self.disk.sync_dir(dir)
     }
 
-    fn free_bytes(&self) -> Result<u64> {
-        self.disk.free_bytes()
+    fn free_bytes(&self, dir: &DiskPath) -> Result<u64> {
+        self.disk.free_bytes(dir)
     }
 }
 
 #[derive(Debug)]
 struct CountingFile {
     file: Arc<dyn DiskFile>,
+    path: DiskPath,
     reads: Arc<Reads>,
     is_segment: bool,
 }
@@ -104,6 +123,7 @@ impl DiskFile for CountingFile {
             false => &self.reads.indexes,
         };
         counted.fetch_add(buf.len() as u64, Ordering::Relaxed);
+        self.reads.positions.lock().push((self.path.clone(), offset));
         self.file.read_exact_at(buf, offset)
     }
 
