@@ -40,7 +40,7 @@ async fn scan(accounts: usize) -> Duration {
     began.elapsed()
 }
 
-async fn add(world: &World, number: usize) -> Result<(), mailstore::StoreError> {
+pub async fn add(world: &World, number: usize) -> Result<(), mailstore::StoreError> {
     world
         .add_account(&format!("user{number}@example.org"), PASSWORD)
         .await

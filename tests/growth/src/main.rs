@@ -9,6 +9,7 @@ mod ageing;
 mod blob_memory;
 mod churn;
 mod cold_store;
+mod domain_move;
 mod domain_scan;
 mod reads;
 mod segments;
@@ -32,8 +33,9 @@ const BLOB_MEMORY: &str = "blob-memory";
 type Measure = fn() -> Vec<Row>;
 
 /// The benchmarks, by command-line name.
-const EVENTS: [(&str, Measure); 5] = [
+const EVENTS: [(&str, Measure); 6] = [
     ("domain", domain_scan::measure),
+    ("domain-move", domain_move::measure),
     ("start", start::measure),
     ("segments", segments::measure),
     ("tokens", tokens::measure),

@@ -77,13 +77,7 @@ impl Site {
     fn fill(options: &Options, program: &Path) -> Result<Self, String> {
         let disk = Disk::make(FileSystem::Ext4, 16 * 1024);
         disk.limit_read_ahead();
-        let plan = Plan {
-            nodes: 3,
-            proxies: 0,
-            namespaced: false,
-            ..Plan::default()
-        };
-        let cluster = Cluster::build(plan, |party, server| {
+        let cluster = Cluster::build(Plan::default(), |party, server| {
             let server = lift_limits(server)
                 .program(program)
                 .slow_elections()
@@ -93,7 +87,7 @@ impl Site {
                 Party::Node(_) | Party::Proxy(_) | Party::Clients => server,
             }
         });
-        let mut client = Imap::login(cluster.nodes[0].access());
+        let mut client = Imap::login(cluster.access());
         let numbers = Vec::from_iter(0..options.messages);
         log::timed("adding mail", || {
             for some in numbers.chunks(100) {
@@ -175,7 +169,7 @@ impl Site {
     /// Returns the mean time of the user's FETCH, if there is a user, and the disk's reads a second.
     fn sample(&self, has_user: bool) -> io::Result<(Duration, u64)> {
         let mut client = wait::until("a login", || {
-            let access = self.cluster.nodes[0].access();
+            let access = self.cluster.access();
             Imap::try_login(access, &access.user).ok()
         });
         client.ok("SELECT INBOX");

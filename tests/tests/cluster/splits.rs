@@ -10,11 +10,13 @@ use cluster_tests::ledger::{Ledger, Load, add_accounts, address};
 use cluster_tests::network::Party;
 use cluster_tests::placement::{is_done, restore_elsewhere, splitting};
 use cluster_tests::ports::free_address;
-use cluster_tests::{Access, Imap, Scratch, mail, wait};
+use cluster_tests::server::ACCOUNTS;
+use cluster_tests::sync_faults::SyncFaults;
+use cluster_tests::{Access, Imap, Program, Scratch, Server, ServerOptions, mail, wait};
 use serde_json::{Value, json};
 
 use super::offload::to_directory;
-use super::slots::group_field;
+use super::slots::{group_field, move_to_group};
 
 const LOAD: Load = Load {
     accounts: 16,
@@ -83,13 +85,18 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
     add_accounts(&cluster, READERS.end);
     let mut readers = Vec::from_iter(READERS.map(|account| Reader::begin(cluster.access(), account)));
     let emails_before = emails(jmap);
-    let paused = json!([{
-        "group": 1,
-        "new_group": null,
-        "slots_left": null,
-        "waits_because": "the layout is paused (layout resume)",
-    }]);
-    let splits = || node.admin_json(&["layout", "plan"])["splits"].take();
+    let paused = json!([1, null, "the layout is paused (layout resume)", true]);
+    let splits = || {
+        let plan = node.admin_json(&["layout", "plan"]);
+        let split = &plan["splits"][0];
+        let is_above_limit = split["counted_bytes"].as_u64() > plan["split_limit_bytes"].as_u64();
+        json!([
+            split["group"],
+            split["new_group"],
+            split["waits_because"],
+            is_above_limit
+        ])
+    };
     wait::until("the split to be due", || (splits() == paused).then_some(()));
     wait::until("the controller to log why it waits", || {
         let line = ["a split waits", "the layout is paused"];
@@ -143,4 +150,107 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
     outcome
         .compare(restored.access())
         .expect("all mail in the backup");
+}
+
+fn succeeds_soon(node: &Server, command: &[&str]) {
+    wait::until(&command.join(" "), || {
+        node.administer(command, "").status.success().then_some(())
+    });
+}
+
+#[test]
+fn open_batch_refuses_no_other_work_and_begins_again_when_its_new_nodes_are_lost() {
+    let scratch = Scratch::new();
+    let mut cluster = start(&scratch, free_address());
+    cluster.nodes[0].admin_ok(&["layout", "pause"]);
+    let faults = SyncFaults::build();
+    for (index, name) in (3..).zip(["node-4", "node-5", "node-6"]) {
+        let options = faults.configure(Party::Node(index), cluster.joining_node_options());
+        let options = to_directory(splitting(options, 1, &scratch), &scratch).set("storage", "groups", "1");
+        cluster.nodes.push(Server::start_process(options));
+        cluster.nodes[0].admin_ok(&["node", "add", "--wait", name]);
+    }
+    add_accounts(&cluster, READERS.end);
+    let mut readers = Vec::from_iter(READERS.map(|account| Reader::begin(cluster.access(), account)));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["domain", "add", "unrelated.example"]);
+    let split = || node.admin_json(&["layout", "plan"])["splits"][0].take();
+    wait::until("the split to be due", || (!split().is_null()).then_some(()));
+    // A majority of the new group cannot store the bodies, so the batch stays open.
+    (3..5).for_each(|index| faults.stall(index, &["blobs"]));
+    node.admin_ok(&["layout", "resume"]);
+    let has_open_batch = || split()["batch_bytes"].as_u64() > Some(0);
+    wait::until("a batch", || has_open_batch().then_some(()));
+    node.admin_ok(&["domain", "remove", "unrelated.example", "--yes"]);
+    node.admin_ok(&["offload", "verify"]);
+    node.admin_ok(&["backup", "verify"]);
+    assert!(has_open_batch());
+
+    for lost in &mut cluster.nodes[3..5] {
+        lost.kill();
+    }
+    let node = &cluster.nodes[0];
+    let doctor = node.administer(&["doctor"], "").text();
+    assert!(
+        doctor.contains("node-4") && !doctor.contains("restore --all"),
+        "{doctor}"
+    );
+    succeeds_soon(node, &["node", "replace", "node-4", "--yes"]);
+    succeeds_soon(node, &["node", "replace", "node-5", "--yes"]);
+    wait::until("another group to get the slots", || {
+        readers.iter_mut().for_each(Reader::check);
+        (group_field(node, 3, "slots")?.as_u64() > Some(0)).then_some(())
+    });
+    assert_eq!(group_field(node, 2, "slots"), None);
+    wait::until("the survivor to erase its replica", || {
+        cluster.nodes[5]
+            .has_logged(&["removing replica", "group=2"])
+            .then_some(())
+    });
+    readers.iter_mut().for_each(Reader::check);
+    node.admin_ok(&["backup", "verify"]);
+}
+
+#[test]
+fn backup_that_has_only_the_source_of_a_move_restores_all_accounts() {
+    let scratch = Scratch::new();
+    let options = || {
+        ServerOptions::default().set("storage", "groups", "2").set(
+            "backup",
+            "destination",
+            &format!("{:?}", scratch.join("backup")),
+        )
+    };
+    let mut server = Server::start_with(options());
+    move_to_group(&server, &ACCOUNTS, 1);
+    server.admin_ok(&["backup"]);
+    let cluster = server.admin_json(&["backup", "list"])["cluster"].take();
+    let cluster = cluster.as_str().expect("an ID");
+    server.stop();
+    let (target, earlier) = (
+        scratch.join(&format!("backup/clusters/{cluster}/groups/2")),
+        scratch.join("earlier"),
+    );
+    Program::new("cp")
+        .arguments(["-a".as_ref(), target.as_os_str(), earlier.as_os_str()])
+        .succeed();
+    server.restart();
+    let message = old_message(0);
+    Imap::login(server.access()).append_to_inbox(&message);
+    move_to_group(&server, &ACCOUNTS, 2);
+    server.admin_ok(&["backup"]);
+    server.stop();
+    std::fs::remove_dir_all(&target).expect("removed");
+    std::fs::rename(&earlier, &target).expect("renamed");
+
+    let restored = Server::start_process(options());
+    restored.admin_ok(&["backup", "verify", "--from", cluster]);
+    let ended = restored.administer(&["restore", "--all", "--from", cluster], "");
+    assert!(
+        ended.status.success() && ended.to_string().contains("at the move"),
+        "{ended}"
+    );
+    let found = Imap::login(restored.access()).dump("INBOX");
+    assert!(found.iter().map(|found| &found.body).eq([&message]));
+    Imap::login_as(restored.access(), ACCOUNTS[1]).ok("SELECT INBOX");
 }

@@ -261,9 +261,15 @@ fn awaits_compaction(now: &ClusterSnapshot, left: &[ReplicaChange]) -> bool {
 /// Describes the destinations that lack the space for one of the steps.
 fn full_nodes(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> BTreeMap<NodeId, String> {
     let budget = snapshot.space();
+    let lacks_space = |step: &ReplicaChange, to: NodeId| {
+        !budget.fits(step.group, to)
+            || (step.reason == ReplicaChange::BALANCE
+                && !step.begun
+                && !budget.leaves_room(to, budget.size(step.group)))
+    };
     let full = steps
         .iter()
-        .filter_map(|step| step.to.filter(|to| !budget.fits(step.group, *to)));
+        .filter_map(|step| step.to.filter(|to| lacks_space(step, *to)));
     let describe = |node| {
         (
             node,
@@ -352,8 +358,8 @@ fn parts(snapshot: &ClusterSnapshot, steps: &[ReplicaChange], splits: &[SplitSta
     };
     let split = |split: &SplitState| Part {
         name: format!("split of group {}", split.from.0),
-        bytes: 0,
-        copied: 0,
+        bytes: split.batch.map_or(0, |(_, size)| size),
+        copied: split.batch.map_or(0, |(copied, _)| copied),
         begun: split.to.is_some(),
     };
     steps.iter().map(part).chain(splits.iter().map(split)).collect()

@@ -1,10 +1,13 @@
 //! The shares of the disks, the splits, and what keeps optional steps waiting.
 
+use std::time::Duration;
+
 use mailstore::ids::NodeId;
 use mailstore::{GroupId, Slot};
 use rpc::{LayoutReport, UsageReport};
 use topology::{
-    Command, DiskSpace, DiskUsage, GroupUsage, Hold, LayoutStep, NodeLiveness, Shares, SplitPlanner,
+    Command, DiskSpace, DiskUsage, GroupUsage, Hold, LayoutStep, NodeLiveness, PlanLimits, Shares,
+    SplitPlanner, nodes_to_compact,
 };
 
 use crate::plans::ReplicaChange;
@@ -21,6 +24,10 @@ pub struct SplitState {
     pub to: Option<GroupId>,
     /// The slots that have yet to move; zero until the split begins.
     pub slots_left: usize,
+    /// The size of the group that is compared with the limit, if it has been measured.
+    pub bytes: Option<u64>,
+    /// The estimated bytes of the open batch that have been copied, and its size.
+    pub batch: Option<(u64, u64)>,
     /// What its next step waits for.
     pub hold: Option<Hold>,
 }
@@ -57,6 +64,7 @@ pub fn observe_node(
         observed
             .failing_backups
             .extend(report.has_failing_backups.then_some(node));
+        observed.stalled_splits.extend(&report.stalled_splits);
     }
     observed.disks.insert(node, disk);
 }
@@ -70,6 +78,7 @@ fn group_usage(report: &UsageReport) -> GroupUsage {
         slot_count: report.slot_count as usize,
         slot_bytes: slots.collect(),
         awaits_backup: report.awaits_backup,
+        grown_bytes: report.grown_bytes,
     }
 }
 
@@ -125,6 +134,8 @@ impl ClusterState {
             from: split.from,
             to: Some(*to),
             slots_left: topology.slots_left(split).count(),
+            bytes: planner.divisible_bytes(split.from),
+            batch: planner.batch_progress(*to),
             hold: match planner.advance(*to, split) {
                 Ok(command) => self.hold_by_check(&command, *to),
                 Err(_) if topology.is_moving_slots(*to) => None,
@@ -138,10 +149,39 @@ impl ClusterState {
                 from,
                 to: None,
                 slots_left: 0,
+                bytes: planner.divisible_bytes(from),
+                batch: None,
                 hold: planner.begin(from, limit).err(),
             }));
         }
         splits
+    }
+
+    /// Returns the nodes whose garbage keeps a split waiting, with its size.
+    #[must_use]
+    pub fn garbage_in_the_way(&self) -> Vec<(NodeId, u64)> {
+        let observed = self.observed();
+        let bytes_max = self
+            .controller_report()
+            .map_or(0, |report| report.group_bytes_max);
+        let no_moves = PlanLimits {
+            gone_after: Duration::MAX,
+            changes_per_node_max: 0,
+            balances: false,
+        };
+        let nodes = nodes_to_compact(&self.topology, &observed, &no_moves, bytes_max);
+        let with_garbage = |node| Some((node, observed.disks.get(&node)?.garbage_bytes()));
+        nodes.into_iter().filter_map(with_garbage).collect()
+    }
+
+    /// Returns for how long the layout has been paused, at least.
+    #[must_use]
+    pub fn pause_time(&self) -> Duration {
+        let reports = self.reports.values().filter_map(|report| report.layout.as_ref());
+        let longest = reports.map(|report| report.paused).max();
+        longest
+            .filter(|_| self.topology.layout.is_paused)
+            .unwrap_or_default()
     }
 
     /// Returns what keeps a planned change from starting, other than the changes before it.
@@ -176,7 +216,9 @@ impl ClusterState {
             Hold::Unmeasured(group) => format!("group {} has not been measured yet", group.0),
             Hold::Changing(group) => format!("the replicas of group {} are changing", group.0),
             Hold::Redundancy(group) => format!("group {} lacks voters, zones or current standbys", group.0),
-            Hold::NoSpace => "too few nodes are active, respond and have the disk space".to_owned(),
+            Hold::NoSpace => {
+                "too few nodes are active, respond and would keep 15 % of their disk space free".to_owned()
+            }
             Hold::GroupLimit => "the cluster has the maximum number of groups".to_owned(),
         }
     }
@@ -192,7 +234,8 @@ impl ClusterState {
             LayoutStep::PreferLeader(..)
             | LayoutStep::Unpin(_)
             | LayoutStep::SetPaused(_)
-            | LayoutStep::EndSplit(_) => Ok(()),
+            | LayoutStep::EndSplit(_)
+            | LayoutStep::RetireTarget(_) => Ok(()),
         }
     }
 

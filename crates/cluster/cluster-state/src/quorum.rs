@@ -167,6 +167,9 @@ impl ClusterState {
         let (mut at_risk, mut causes) = (BTreeSet::new(), BTreeSet::new());
         let (mut last_copies, mut holder) = (BTreeSet::new(), None);
         for (id, group) in &self.topology.groups {
+            if matches!(disruption, Disruption::Replace(_)) && self.topology.is_disposable(*id) {
+                continue;
+            }
             let sets = self.possible_voters(*id, group);
             for before in &sets {
                 let Some((after, stopped)) = self.outcome(disruption, *id, before) else {

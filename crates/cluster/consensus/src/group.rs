@@ -54,7 +54,7 @@ pub(crate) use heartbeat_pause::HeartbeatPause;
 pub use leader_view::LeaderView;
 pub(crate) use observation::Observation;
 use raft_handle::RaftHandle;
-pub use read_rows::SubjectChunk;
+pub use read_rows::{Follower, SubjectChunk};
 pub use recovery::GapPolicy;
 pub use stable_rows::StableRows;
 pub(crate) use start::SharedContext;

@@ -42,8 +42,8 @@ pub use blocking::{Blocking, CallCost, InlineGate};
 pub use error::{Divergence, Error, ErrorKind, LeaderHint, LogGap, Result};
 pub use format_version::{CurrentFormatVersion, FormatVersion, Formats};
 pub use group::{
-    Committed, GapPolicy, Group, GroupStatus, GroupWatch, LeaderView, MailEntries, Role, StableRows,
-    SubjectChunk,
+    Committed, Follower, GapPolicy, Group, GroupStatus, GroupWatch, LeaderView, MailEntries, Role,
+    StableRows, SubjectChunk,
 };
 pub use groups::{Failure, Groups, GroupsContext, RecoveryAction};
 pub use ids::{LogPosition, NodeId, ReplicaId};

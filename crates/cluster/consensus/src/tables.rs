@@ -5,6 +5,7 @@
 //! written in one batch, so the tables never reflect a partial entry.
 
 mod capture;
+mod changes;
 mod keys;
 mod subject_rows;
 
@@ -22,6 +23,7 @@ use crate::types::{LogId, StoredMembership};
 use crate::wire::{self, DecodeError, WireLogId, WireStoredMembership};
 use capture::Capture;
 pub(crate) use capture::CapturedRows;
+use changes::ChangeNotes;
 pub(crate) use keys::name_in;
 pub use subject_rows::SubjectRows;
 
@@ -54,6 +56,8 @@ pub(crate) struct GroupTables {
     table: Arc<dyn Table>,
     // Held while a batch is applied, so that any other holder sees the tables between two batches.
     capture: Mutex<Option<Capture>>,
+    // Never held while a batch is written, so the holder of a view may take it.
+    changes: Mutex<ChangeNotes>,
 }
 
 impl GroupTables {
@@ -61,6 +65,7 @@ impl GroupTables {
         Self {
             table,
             capture: Mutex::default(),
+            changes: Mutex::default(),
         }
     }
 
@@ -86,7 +91,35 @@ impl GroupTables {
         if let Some(capture) = capture.as_mut() {
             capture.save_originals(&*self.table, batch)?;
         }
+        // First, so that whoever sees a change also finds its note.
+        self.changes.lock().note(batch);
         Ok(self.table.apply_batch(batch)?)
+    }
+
+    /// Makes sure that the changes of a subject are noted for a reader from now on. The caller must hold no view.
+    pub(crate) fn follow_changes(&self, reader: u64, subject: &Subject) -> Result<(), TablesError> {
+        if self.changes.lock().follows(reader, subject) {
+            return Ok(());
+        }
+        let _between_batches = self.capture.lock();
+        if let Some(index) = self.subject_index(subject, &Batch::new())? {
+            self.changes.lock().follow(subject, index);
+        }
+        Ok(())
+    }
+
+    /// Returns at least the keys of a followed subject that have changed after an index, ascending; `None` if they are not known.
+    pub(crate) fn changed_keys(&self, subject: &Subject, index: u64) -> Option<Vec<Bytes>> {
+        self.changes.lock().changed_after(subject, index)
+    }
+
+    /// Keeps the notes of changes from expiring.
+    pub(crate) fn keep_changes(&self) {
+        self.changes.lock().keep();
+    }
+
+    pub(crate) fn forget_changes(&self) {
+        *self.changes.lock() = ChangeNotes::default();
     }
 
     /// Removes all rows. After a crash midway, the tables report that nothing is applied.
@@ -95,6 +128,7 @@ impl GroupTables {
         unapplied.delete(keys::APPLIED);
         let mut capture = self.capture.lock();
         *capture = None;
+        self.forget_changes();
         self.table.apply_batch(&unapplied)?;
         self.table.wipe()?;
         // Nothing would remove the rows of an erased replica a second time.

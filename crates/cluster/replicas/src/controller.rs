@@ -6,6 +6,7 @@
 
 mod audit;
 mod change;
+mod dead_targets;
 mod leaders;
 mod nodes;
 mod repairs;

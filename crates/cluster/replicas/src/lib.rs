@@ -36,7 +36,7 @@ pub use replicas::{
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use rounds::GroupFailures;
-pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
+pub use slots::{Departures, RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
 pub use stored_content::{
     BackgroundJob, ContentPeer, ContentPlacement, ContentPush, Followers, PAGE_MESSAGES, PageHits, PageId,
     Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryReader, body_blob_ids,

@@ -12,9 +12,11 @@ use mailstore::ports::GroupStatus;
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, BlobId, GroupId, Reply, StoreError, TableError};
 use mailstore_engine::rows::{MemoryRows, ReadRows};
+use tokio::sync::watch;
 use topology::{FeatureLevel, Topology};
 
 use crate::content::ReferencedBlobs;
+use crate::slots::Departures;
 
 /// A query over rows. The closure stores its own result.
 pub type RowQuery = Box<dyn FnOnce(&dyn ReadRows) + Send>;
@@ -46,6 +48,9 @@ pub trait Replication: Send + Sync + 'static {
 
     /// Returns the newest topology seen, if any.
     fn known_topology(&self) -> Option<Arc<Topology>>;
+
+    /// Returns a watch on the slots that are about to leave this node's groups. What is known of them only in memory must be committed soon.
+    fn departures(&self) -> watch::Receiver<Departures>;
 
     /// Reads the topology linearizably; `None` before bootstrap.
     ///

@@ -18,14 +18,20 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use consensus::NodeId;
 use mailstore::GroupId;
-use mailstore::slots::MoveId;
+use mailstore::command::Subject;
+use mailstore::slots::{MoveId, SlotSet};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 pub use mover::{RecordedMove, SlotLedger, SlotMover, SlotStage};
 
 pub use refusal::{is_not_here, refusal};
 
 use content::ArrivalScan;
+use copy::Cursor;
+
+/// The slots that are being copied away from each group that this node leads.
+pub type Departures = BTreeMap<GroupId, SlotSet>;
 
 type SharedArrivalScan = Arc<tokio::sync::Mutex<ArrivalScan>>;
 
@@ -38,12 +44,31 @@ pub(crate) struct SlotMoveCache {
     scans: Mutex<BTreeMap<GroupId, (MoveId, SharedArrivalScan)>>,
     /// The number of copies started by this process.
     copies: AtomicU32,
+    /// The copies that a call has left unfinished, by their target group.
+    cursors: Mutex<BTreeMap<(GroupId, Subject), Cursor>>,
+    departures: watch::Sender<Departures>,
 }
 
 impl SlotMoveCache {
     /// Returns a copy id that is unique within the term. A restarted process leads in a later term.
     pub(crate) fn new_copy(&self, term: u64) -> u64 {
         (term << u32::BITS) | u64::from(self.copies.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn departures(&self) -> watch::Receiver<Departures> {
+        self.departures.subscribe()
+    }
+
+    fn note_departure(&self, group: GroupId, slots: &SlotSet) {
+        self.departures
+            .send_if_modified(|all| all.insert(group, slots.clone()).as_ref() != Some(slots));
+    }
+
+    /// Forgets what a group's move has needed for its copy.
+    fn end_copy(&self, group: GroupId) {
+        self.cursors.lock().retain(|(to, _), _| *to != group);
+        self.departures
+            .send_if_modified(|all| all.remove(&group).is_some());
     }
 
     /// Returns the scan state of a move, discarding that of an earlier move to the same group.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt, stream};
+use mailstore::ids::SLOT_COUNT;
 use mailstore::ports::BoxStream;
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
-use mailstore::{GroupId, ReachedLimit, StoreError};
-use topology::{Command, Epoch, FeatureLevel, OffloadPhase, RecallStep, Topology};
+use mailstore::{GroupId, ReachedLimit, Slot, StoreError};
+use topology::{Command, Epoch, FeatureLevel, MoveOutcome, OffloadPhase, RecallStep, SlotMove, Topology};
 
 use crate::router::Router;
 use crate::topology_access::TopologyAccess;
@@ -127,13 +128,15 @@ impl Job {
         }
         match task {
             OffloadTask::Run => self.in_groups(task, known.slots.groups()).await.map(drop),
-            OffloadTask::Verify | OffloadTask::DeleteOrphans => {
-                self.in_all_accounts(task, &known).await.map(drop)
-            }
+            OffloadTask::Verify => self.verify(known.epoch).await,
+            OffloadTask::DeleteOrphans => self.in_all_accounts(task, &known).await.map(drop),
             OffloadTask::Recall => {
                 // Once a node knows, it commits no new pack. Those that it has begun are seen by the scan.
                 let begun = self.step(RecallStep::Begin).await?;
-                let known = self.known_to_nodes(begun, true).await?;
+                // No split starts a batch from now on.
+                let known = self
+                    .await_moves(begun, true, |_| true, &OffloadProgress::default())
+                    .await?;
                 match self.in_all_accounts(task, &known).await?.failures.is_empty() {
                     true => self.step_everywhere(RecallStep::Finish(known.epoch)).await,
                     false => Ok(()),
@@ -186,6 +189,47 @@ impl Job {
         ))
     }
 
+    /// Like [`known_to_nodes`](Self::known_to_nodes), but also waits until the selected slot moves have ended.
+    async fn await_moves(
+        &mut self,
+        epoch: Epoch,
+        needs_all: bool,
+        is_awaited: fn(&SlotMove) -> bool,
+        progress: &OffloadProgress,
+    ) -> Result<Arc<Topology>, StoreError> {
+        loop {
+            let known = self.known_to_nodes(epoch, needs_all).await?;
+            if !known.moves.values().any(is_awaited) {
+                return Ok(known);
+            }
+            // This also ends the wait when the client has gone.
+            self.send(progress.clone()).await?;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Verifies all groups, and again those that have got slots meanwhile: an account that moves could be missed in both of its groups.
+    async fn verify(&mut self, epoch: Epoch) -> Result<(), StoreError> {
+        let is_changing_hands = |moved: &SlotMove| matches!(moved.outcome, MoveOutcome::Done(_));
+        let mut total = OffloadProgress::default();
+        let mut before = self.await_moves(epoch, false, is_changing_hands, &total).await?;
+        let mut groups = before.slots.groups();
+        while !groups.is_empty() && total.failures.is_empty() {
+            total.finished.retain(|group| !groups.contains(group));
+            total = self
+                .continue_in_groups(OffloadTask::Verify, groups, total)
+                .await?;
+            let after = self
+                .await_moves(before.epoch, false, is_changing_hands, &total)
+                .await?;
+            let slots = (0..SLOT_COUNT).map(Slot);
+            let moved = slots.filter(|slot| before.slots.group_of(*slot) != after.slots.group_of(*slot));
+            groups = Vec::from_iter(BTreeSet::from_iter(moved.map(|slot| after.slots.group_of(slot))));
+            before = after;
+        }
+        Ok(())
+    }
+
     async fn step(&mut self, step: RecallStep) -> Result<Epoch, StoreError> {
         let applied = self.topology.submit(&Command::Recall(step)).await?;
         let overtaken = "slots have moved, or offloading was resumed, during the recall; repeat it";
@@ -215,13 +259,23 @@ impl Job {
         }
     }
 
-    /// Lets all nodes work on the groups that they lead, again and again until none is left or something has failed.
     async fn in_groups(
         &mut self,
         task: OffloadTask,
-        mut left: Vec<GroupId>,
+        groups: Vec<GroupId>,
     ) -> Result<OffloadProgress, StoreError> {
-        let (mut total, mut pauses) = (OffloadProgress::default(), 0);
+        self.continue_in_groups(task, groups, OffloadProgress::default())
+            .await
+    }
+
+    /// Lets all nodes work on the groups that they lead, again and again until none is left or something has failed.
+    async fn continue_in_groups(
+        &mut self,
+        task: OffloadTask,
+        mut left: Vec<GroupId>,
+        mut total: OffloadProgress,
+    ) -> Result<OffloadProgress, StoreError> {
+        let mut pauses = 0;
         loop {
             let before = left.len();
             total = self.round(task, &left, total).await?;

@@ -1440,7 +1440,11 @@ pub struct SettingDigest {
     pub digest: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiskSpaceRequest {}
+pub struct DiskSpaceRequest {
+    /// A split or a balancing move waits for the space that a thorough compaction would free on the node.
+    #[prost(bool, tag = "1")]
+    pub needs_room: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskSpaceResponse {
     /// Free bytes above the reserve.
@@ -1487,6 +1491,12 @@ pub struct LayoutReport {
     /// Its `cluster.group_bytes_max`.
     #[prost(uint64, tag = "9")]
     pub group_bytes_max: u64,
+    /// The new groups of the splits that it has not seen advance for a long time.
+    #[prost(uint32, repeated, tag = "10")]
+    pub stalled_splits: ::prost::alloc::vec::Vec<u32>,
+    /// For how long it has seen the layout paused.
+    #[prost(uint64, tag = "11")]
+    pub paused_seconds: u64,
 }
 /// A leader's measurement of its group.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1502,6 +1512,9 @@ pub struct UsageReport {
     /// There is a backup, and it has no run with all these slots yet.
     #[prost(bool, tag = "4")]
     pub awaits_backup: bool,
+    /// By how much its bodies have grown since the measurement.
+    #[prost(uint64, tag = "5")]
+    pub grown_bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotUsage {
@@ -2890,6 +2903,12 @@ pub struct ReadSubjectRowsRequest {
     /// Only rows after this key are returned.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub after: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Set by a move that wants only the changed rows in later passes. The node then notes the changes of the subject.
+    #[prost(uint64, optional, tag = "4")]
+    pub moving: ::core::option::Option<u64>,
+    /// The index of the subject in the move's last complete copy.
+    #[prost(uint64, optional, tag = "5")]
+    pub since: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadSubjectRowsResponse {
@@ -2900,6 +2919,12 @@ pub struct ReadSubjectRowsResponse {
     pub rows: ::prost::alloc::vec::Vec<SubjectRow>,
     #[prost(bool, tag = "3")]
     pub is_last: bool,
+    /// It has only what has changed after `since`.
+    #[prost(bool, tag = "4")]
+    pub amends: bool,
+    /// The keys of the rows that have been deleted since then.
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubjectRow {

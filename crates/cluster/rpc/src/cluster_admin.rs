@@ -285,6 +285,7 @@ mod tests {
             slot_count: 4,
             slots: vec![crate::SlotUsage { slot: 5, bytes: 6 }],
             awaits_backup: true,
+            grown_bytes: 8,
         };
         crate::LayoutReport {
             capacity_bytes: 7,

@@ -211,12 +211,13 @@ pub trait GroupControl: Send + Sync + 'static {
     /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn shared_settings(&self) -> Result<Vec<SettingDigest>, StoreError>;
 
-    /// Returns the node's free disk space and the sizes of its groups.
+    /// Returns the node's free disk space and the sizes of its groups. If an optional copy `needs_room` there, it also compacts
+    /// thoroughly for a while.
     ///
     /// # Errors
     ///
     /// [`StoreError::Internal`] if the node's version does not have this call.
-    async fn disk_space(&self) -> Result<DiskView, StoreError>;
+    async fn disk_space(&self, needs_room: bool) -> Result<DiskView, StoreError>;
 
     /// Returns how the terms of a group's log began, once a quorum has confirmed that this node leads it.
     ///
@@ -308,8 +309,8 @@ calls! {
         = control::REPLICA_PROGRESS(ReplicaProgressRequest { group, upto => upto_index }) for Replication via channel;
     fn shared_settings() -> Vec<SettingDigest>
         = control::SHARED_SETTINGS(SharedSettingsRequest {}) for Replication via channel;
-    fn disk_space() -> DiskView
-        = control::DISK_SPACE(DiskSpaceRequest {}) for Replication via channel;
+    fn disk_space(needs_room: bool) -> DiskView
+        = control::DISK_SPACE(DiskSpaceRequest { needs_room }) for Replication via channel;
     fn group_history(group: GroupId) -> Bytes
         = control::GROUP_HISTORY(GroupHistoryRequest { group }) for Replication via channel;
     fn report_generation(node: NodeId, generation: Generation, is_starting: bool, diverged: Vec<GroupId>) -> bool

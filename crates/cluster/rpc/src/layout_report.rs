@@ -1,9 +1,11 @@
 //! What a storage node tells the planners of leaders, replicas and splits.
 
+use std::time::Duration;
+
 use mailstore::GroupId;
 
 use crate::generated::node as proto;
-use crate::wire::messages;
+use crate::wire::{Seconds, messages};
 
 /// A node's part of the planners' input.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -26,6 +28,10 @@ pub struct LayoutReport {
     pub rebalances: bool,
     /// Its `cluster.group_bytes_max`.
     pub group_bytes_max: u64,
+    /// The new groups of the splits that it has not seen advance for a long time.
+    pub stalled_splits: Vec<GroupId>,
+    /// For how long it has seen the layout paused.
+    pub paused: Duration,
 }
 
 /// A leader's measurement of its group.
@@ -39,6 +45,8 @@ pub struct UsageReport {
     pub slots: Vec<SlotUsage>,
     /// Whether there is a backup, and it has no run with all these slots yet.
     pub awaits_backup: bool,
+    /// By how much its bodies have grown since the measurement.
+    pub grown_bytes: u64,
 }
 
 /// The mail in one slot.
@@ -53,7 +61,8 @@ pub struct SlotUsage {
 messages! {
     LayoutReport => LayoutReport {
         body_bytes, live_bytes, capacity_bytes, departed, behind, usage, has_failing_backups, rebalances, group_bytes_max,
+        stalled_splits, paused => paused_seconds as Seconds,
     };
-    UsageReport => UsageReport { group, slot_count, slots, awaits_backup };
+    UsageReport => UsageReport { group, slot_count, slots, awaits_backup, grown_bytes };
     SlotUsage => SlotUsage { slot, bytes };
 }

@@ -50,12 +50,16 @@ pub struct SubjectRows {
     pub rows: Vec<(Bytes, Bytes)>,
     /// Whether this is the last batch.
     pub is_last: bool,
+    /// Whether it has only rows that have changed.
+    pub amends: bool,
+    /// The keys of those that have been deleted, in ascending order.
+    pub removed: Vec<Bytes>,
 }
 
 /// The target's progress in copying.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyProgress {
-    /// Number of accounts and address records copied by this call.
+    /// Number of accounts and address records copied by this call. From feature level 15 on, a large one counts once for each entry.
     pub copied: u64,
     /// Number still to be copied when the call ended.
     pub remaining: u64,
@@ -97,7 +101,8 @@ pub trait SlotControl: Send + Sync + 'static {
     /// [`StoreError::NotLeader`].
     async fn slot_subjects(&self, group: GroupId, slots: SlotSet) -> Result<Vec<SlotSubject>, StoreError>;
 
-    /// Reads the rows after a key.
+    /// Reads the rows after a key. For a move, the node notes the subject's changes from then on, and returns only those after the
+    /// index `since` if it knows them.
     ///
     /// # Errors
     ///
@@ -107,6 +112,8 @@ pub trait SlotControl: Send + Sync + 'static {
         group: GroupId,
         subject: Subject,
         after: Option<Bytes>,
+        moving: Option<MoveId>,
+        since: Option<u64>,
     ) -> Result<SubjectRows, StoreError>;
 
     /// Copies what the target lacks from the source, for a bounded time. An `urgent` copy is not rate-limited, because
@@ -169,8 +176,10 @@ calls! {
         = slots::TAKE_SLOT_STEP(TakeSlotStepRequest { group, command }) for Replication via channel;
     fn slot_subjects(group: GroupId, slots: SlotSet) -> Vec<SlotSubject>
         = slots::LIST_SLOT_SUBJECTS(ListSlotSubjectsRequest { group, slots }) for Replication via channel;
-    fn subject_rows(group: GroupId, subject: Subject, after: Option<Bytes>) -> SubjectRows
-        = slots::READ_SUBJECT_ROWS(ReadSubjectRowsRequest { group, subject, after }) for Replication via channel;
+    fn subject_rows(group: GroupId, subject: Subject, after: Option<Bytes>, moving: Option<MoveId>, since: Option<u64>)
+        -> SubjectRows
+        = slots::READ_SUBJECT_ROWS(ReadSubjectRowsRequest { group, subject, after, moving, since })
+        for Replication via channel;
     fn copy_slots(slots: SlotMove, urgent: bool) -> CopyProgress
         = slots::COPY_SLOTS(CopySlotsRequest { slots => r#move, urgent }) for Replication via channel;
     fn fetch_slot_content(slots: SlotMove, upto: u64, may_yield: bool) -> ContentProgress
@@ -183,7 +192,7 @@ calls! {
 messages! {
     SlotMove => SlotMove { moving, from, to, slots };
     SlotSubject => SlotSubject { subject, index };
-    SubjectRows => ReadSubjectRowsResponse { index, rows, is_last };
+    SubjectRows => ReadSubjectRowsResponse { index, rows, is_last, amends, removed };
     (Bytes, Bytes) [(key, value)] => SubjectRow { key, value };
     CopyProgress => CopySlotsResponse { copied, remaining, upto => upto_index };
     ContentProgress => FetchSlotContentResponse { is_scanned => complete, missing => missing_blobs };

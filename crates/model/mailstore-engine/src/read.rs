@@ -64,8 +64,8 @@ pub use login::{app_passwords, last_login, login_rules};
 pub use messages::{messages, states, with_records};
 pub(crate) use offload::messages_where;
 pub use offload::{
-    accepts_packs, has_stale_expunged, local_blobs, messages_with, offload_candidates, offloaded_since, pack,
-    pack_counters, packs,
+    accepts_packs, has_stale_expunged, local_blobs, local_blobs_of_changes, messages_with,
+    offload_candidates, offloaded_since, pack, pack_counters, packs,
 };
 pub use outgoing::{
     has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count,

@@ -22,6 +22,12 @@ pub fn text_in_key(key: &[u8]) -> Option<usize> {
     crate::layout::key::text_in(key)
 }
 
+/// Returns whether a slot move copies the row with this key.
+#[must_use]
+pub fn is_copied(key: &[u8]) -> bool {
+    crate::layout::key::is_copied(key)
+}
+
 /// Returns whether a row is part of an account's history, which backups leave out. No other row and no reply depends on it.
 #[must_use]
 pub fn is_of_history(key: &[u8]) -> bool {

@@ -3951,6 +3951,19 @@ pub struct InstallRows {
     pub last: bool,
     #[prost(message, repeated, tag = "6")]
     pub rows: ::prost::alloc::vec::Vec<CopiedRow>,
+    /// Set if the copy has only the rows that have changed, from feature level 15 on.
+    #[prost(message, optional, tag = "7")]
+    pub amends: ::core::option::Option<Amendment>,
+}
+/// What makes a chunk a change of an earlier copy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amendment {
+    /// The source index of that copy.
+    #[prost(uint64, tag = "1")]
+    pub base: u64,
+    /// The keys of the rows to delete.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopiedRow {

@@ -147,7 +147,10 @@ pub enum RowsCommand {
     Remove,
 }
 
-/// One chunk of a copy of a subject. The first chunk replaces any existing rows.
+/// One chunk of a copy of a subject. The first chunk replaces any existing rows, unless it amends them.
+///
+/// The chunks may be read at different times. A complete copy has the source's value for every key that has not changed since
+/// `source_index`, so it is exact if that is still the source's index.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InstallRows {
     /// The id of the slot move.
@@ -162,6 +165,17 @@ pub struct InstallRows {
     pub last: bool,
     /// The rows.
     pub rows: Vec<CopiedRow>,
+    /// Set if the copy has only the rows that have changed.
+    pub amends: Option<Amendment>,
+}
+
+/// What makes a chunk a change of an earlier copy.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Amendment {
+    /// The [source index](InstallRows::source_index) of that copy, which must be complete.
+    pub base: u64,
+    /// The keys of the rows to delete.
+    pub removed: Vec<Bytes>,
 }
 
 /// A row of a copy, or part of one.

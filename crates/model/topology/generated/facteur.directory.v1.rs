@@ -676,6 +676,25 @@ pub struct LayoutState {
     pub is_paused: bool,
     #[prost(message, repeated, tag = "4")]
     pub splits: ::prost::alloc::vec::Vec<Split>,
+    #[prost(message, repeated, tag = "5")]
+    pub setbacks: ::prost::alloc::vec::Vec<Setback>,
+    /// The slots that splits leave alone, because they failed to move.
+    #[prost(uint32, repeated, tag = "6")]
+    pub stuck_slots: ::prost::alloc::vec::Vec<u32>,
+    /// The groups that were removed before they ever had a slot.
+    #[prost(uint32, repeated, tag = "7")]
+    pub retired_groups: ::prost::alloc::vec::Vec<u32>,
+}
+/// The last aborted batch of a split.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Setback {
+    /// The split's new group.
+    #[prost(uint32, tag = "1")]
+    pub to: u32,
+    #[prost(uint32, repeated, tag = "2")]
+    pub suspects: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, tag = "3")]
+    pub tries: u32,
 }
 /// The replica that should lead a group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -697,7 +716,7 @@ pub struct Split {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LayoutStep {
-    #[prost(oneof = "layout_step::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "layout_step::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<layout_step::Kind>,
 }
 /// Nested message and enum types in `LayoutStep`.
@@ -719,6 +738,9 @@ pub mod layout_step {
         /// The split's new group.
         #[prost(uint32, tag = "6")]
         EndSplit(u32),
+        /// The new group of a split that has moved nothing.
+        #[prost(uint32, tag = "7")]
+        RetireTarget(u32),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -143,6 +143,7 @@ impl Command {
             | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
             Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::RECOVERY,
             Self::Backup(_) => FeatureLevel::REMEDIES,
+            Self::Layout(LayoutStep::RetireTarget(_)) => FeatureLevel::UNATTENDED_SPLITS,
             Self::Layout(_) => FeatureLevel::PLACEMENT,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)

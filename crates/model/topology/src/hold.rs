@@ -5,6 +5,8 @@ use mailstore::ids::NodeId;
 
 use crate::liveness::NodeLiveness;
 use crate::model::{ChangeReason, Topology};
+use crate::moves::SlotMove;
+use crate::space::hosts;
 use crate::split_plan::SplitPlanner;
 use crate::splits::Split;
 
@@ -37,7 +39,7 @@ pub enum Hold {
     Changing(GroupId),
     /// This new group has fewer voters, zones or filled standbys than its source.
     Redundancy(GroupId),
-    /// Too few active nodes, or zones, have the disk space.
+    /// Too few active nodes, or zones, have the disk space and the room that an optional copy leaves.
     NoSpace,
     /// The cluster has the maximum number of groups.
     GroupLimit,
@@ -74,15 +76,25 @@ impl Topology {
         let mut changes = self.groups.values().filter_map(|group| group.change);
         // A split that is stuck must not stop balancing, which may make the room that it needs.
         let advances = |(to, split): (&GroupId, &Split)| {
-            !SplitPlanner::new(self, observed)
-                .advance(*to, split)
-                .is_err_and(Hold::is_lasting)
+            !observed.stalled_splits.contains(to)
+                && !SplitPlanner::new(self, observed)
+                    .advance(*to, split)
+                    .is_err_and(Hold::is_lasting)
+        };
+        // A large batch may take long, but one that lacks a node may never end.
+        let is_moving = |moved: &SlotMove| {
+            let groups = [moved.from, moved.to]
+                .into_iter()
+                .filter_map(|id| self.groups.get(&id));
+            let mut nodes = groups.flat_map(hosts);
+            !observed.stalled_splits.contains(&moved.to)
+                || nodes.all(|node| !observed.unreachable.contains_key(&node))
         };
         if self.layout.is_paused {
             Some(Hold::Paused)
         } else if changes.any(|change| change.reason.restores_redundancy()) {
             Some(Hold::Repairs)
-        } else if !self.moves.is_empty() || self.layout.splits.iter().any(advances) {
+        } else if self.moves.values().any(is_moving) || self.layout.splits.iter().any(advances) {
             Some(Hold::SlotMoves)
         } else {
             None

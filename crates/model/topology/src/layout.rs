@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::slots::SlotSet;
 
 use crate::command::Rejection;
 use crate::model::{FeatureLevel, Topology};
+use crate::split_setbacks::Setback;
 use crate::splits::{NewSplit, Split};
 
 /// What the controller and the operator have decided about the layout.
@@ -20,6 +22,12 @@ pub struct LayoutState {
     pub is_paused: bool,
     /// The splits in progress, by their new group.
     pub splits: BTreeMap<GroupId, Split>,
+    /// The last aborted batch of each split that has had one, by its new group.
+    pub setbacks: BTreeMap<GroupId, Setback>,
+    /// The slots that splits leave alone, because they failed to move.
+    pub stuck: SlotSet,
+    /// The groups that were removed before they ever had a slot. Their IDs are not used again, since the backup may know them.
+    pub retired: BTreeSet<GroupId>,
 }
 
 /// A change of the [`LayoutState`].
@@ -37,6 +45,8 @@ pub enum LayoutStep {
     BeginSplit(NewSplit),
     /// Removes the record of the split that created this group, once none of its slots is left to move.
     EndSplit(GroupId),
+    /// Removes a split that has moved nothing, with its new group and its aborted moves. Their source must have been thawed.
+    RetireTarget(GroupId),
 }
 
 impl Topology {
@@ -68,6 +78,7 @@ impl Topology {
             LayoutStep::SetPaused(is_paused) => self.layout.is_paused = is_paused,
             LayoutStep::BeginSplit(split) => self.begin_split(split)?,
             LayoutStep::EndSplit(id) => self.end_split(id)?,
+            LayoutStep::RetireTarget(id) => self.retire_target(id)?,
         }
         Ok(())
     }

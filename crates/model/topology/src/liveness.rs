@@ -24,6 +24,8 @@ pub struct NodeLiveness {
     pub usage: BTreeMap<GroupId, GroupUsage>,
     /// The nodes whose backups do not work.
     pub failing_backups: BTreeSet<NodeId>,
+    /// The new groups of the splits that have moved no slot for a long time.
+    pub stalled_splits: BTreeSet<GroupId>,
 }
 
 impl NodeLiveness {
@@ -36,6 +38,16 @@ impl NodeLiveness {
             disk.spare_bytes = u64::MAX;
         }
         unlimited
+    }
+
+    /// Returns the same liveness after sweeps and compaction have freed what they can.
+    #[must_use]
+    pub fn without_garbage(&self) -> Self {
+        let mut compacted = self.clone();
+        for disk in compacted.disks.values_mut() {
+            disk.spare_bytes = disk.spare_bytes.saturating_add(disk.garbage_bytes());
+        }
+        compacted
     }
 
     /// Like [`ignoring_space`](Self::ignoring_space), and as if all nodes responded.

@@ -80,8 +80,10 @@ impl FeatureLevel {
     /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, ordered lists of accounts, and
     /// replicated kicks.
     pub const CONSOLE: Self = Self::PLACEMENT;
+    /// Adds slot moves that copy only the changed rows, and splits that give up a slot or their new group.
+    pub const UNATTENDED_SPLITS: Self = Self(15);
     /// The highest level that this version supports. It is the level of version 0.5.0.
-    pub const NEWEST: Self = Self(15);
+    pub const NEWEST: Self = Self::UNATTENDED_SPLITS;
 }
 
 /// The nodes, groups and slots of a cluster.
@@ -303,7 +305,12 @@ impl Topology {
     #[must_use]
     pub fn next_group(&self) -> Option<GroupId> {
         let (last, _) = self.groups.last_key_value()?;
-        (self.groups.len() <= GROUPS_MAX).then_some(GroupId(last.0 + 1))
+        let last = self
+            .layout
+            .retired
+            .last()
+            .map_or(last, |retired| last.max(retired));
+        ((last.0 as usize) < GROUPS_MAX).then_some(GroupId(last.0 + 1))
     }
 
     /// Returns the groups with a replica or a standby on a node, and that replica.

@@ -8,6 +8,7 @@ use mailstore::slots::{MoveId, SlotSet};
 
 use crate::command::Rejection;
 use crate::model::{Epoch, Topology};
+use crate::split_setbacks::without;
 
 /// Maximum number of concurrent moves.
 pub const MOVES_MAX: usize = 64;
@@ -85,6 +86,7 @@ impl Topology {
                 for slot in moved.slots.iter() {
                     self.slots.assign(slot, moved.to);
                 }
+                self.layout.stuck = without(&self.layout.stuck, &moved.slots);
                 Ok(())
             }
             MoveOutcome::Done(_) => Ok(()),
@@ -95,11 +97,16 @@ impl Topology {
     /// Aborts a move, leaving its slots with the source.
     pub(crate) fn abandon_move(&mut self, moving: MoveId) -> Result<(), Rejection> {
         let moved = self.moves.get_mut(&moving).ok_or(Rejection::NoSuchMove)?;
-        if matches!(moved.outcome, MoveOutcome::Done(_)) {
-            return Err(Rejection::MoveDecided);
+        match moved.outcome {
+            MoveOutcome::Open => {
+                moved.outcome = MoveOutcome::Aborted;
+                let aborted = moved.clone();
+                self.record_setback(&aborted);
+                Ok(())
+            }
+            MoveOutcome::Aborted => Ok(()),
+            MoveOutcome::Done(_) => Err(Rejection::MoveDecided),
         }
-        moved.outcome = MoveOutcome::Aborted;
-        Ok(())
     }
 
     /// Removes a decided move once both groups know the outcome. Idempotent.

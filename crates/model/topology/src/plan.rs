@@ -368,7 +368,9 @@ impl<'a> Planner<'a> {
         }
         self.rebalanced(id, group, |replica, from, to| {
             let shared = |node| self.shared(node, group, Some(replica));
-            self.count(from) >= self.count(to) + 2 && shared(to) <= shared(from)
+            self.count(from) >= self.count(to) + 2
+                && shared(to) <= shared(from)
+                && self.space.leaves_room(to, self.space.size(id))
         })
     }
 

@@ -11,6 +11,10 @@ use crate::splits::Split;
 
 /// A replica's tables, snapshots and log are estimated as the size of its bodies divided by this.
 const METADATA_SHARE: u64 = 8;
+/// An optional copy leaves this percentage of a disk free for new mail.
+const ROOM_PERCENT: u64 = 15;
+/// The most thorough compaction leaves one byte of garbage beside this many live ones.
+const LIVE_BYTES_PER_GARBAGE: u64 = 19;
 
 /// The disk space of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -21,6 +25,18 @@ pub struct DiskSpace {
     pub groups: Vec<(GroupId, u64)>,
     /// `None` if the node's version does not report it.
     pub usage: Option<DiskUsage>,
+}
+
+impl DiskSpace {
+    /// Returns the space that sweeps and compaction can free: that of deleted mail, and of mail that has moved away.
+    #[must_use]
+    pub fn garbage_bytes(&self) -> u64 {
+        let Some(usage) = self.usage else { return 0 };
+        let of_groups = self.groups.iter().map(|(_, bytes)| bytes).sum();
+        let used = usage.used_bytes(usage.body_bytes.saturating_sub(of_groups));
+        let taken = usage.capacity_bytes.saturating_sub(self.spare_bytes);
+        taken.saturating_sub(used + used / LIVE_BYTES_PER_GARBAGE)
+    }
 }
 
 /// What a node's bodies take of its disk.
@@ -63,6 +79,10 @@ impl DiskUsage {
 pub struct SpaceBudget {
     group_bytes: BTreeMap<GroupId, u64>,
     spare_bytes: BTreeMap<NodeId, u64>,
+    /// The part of it that optional copies leave free.
+    room_bytes: BTreeMap<NodeId, u64>,
+    /// The part that the later batches of splits will take. Necessary copies may take it first.
+    promised_bytes: BTreeMap<NodeId, u64>,
 }
 
 impl SpaceBudget {
@@ -72,6 +92,8 @@ impl SpaceBudget {
         let mut budget = Self {
             group_bytes: BTreeMap::new(),
             spare_bytes: BTreeMap::new(),
+            room_bytes: BTreeMap::new(),
+            promised_bytes: BTreeMap::new(),
         };
         let mut stored = BTreeMap::new();
         // One ratio for the whole cluster keeps a group's size the same wherever it moves.
@@ -83,6 +105,10 @@ impl SpaceBudget {
         let bodies: u64 = usages.map(|usage| usage.body_bytes).sum();
         for (node, disk) in disks {
             budget.spare_bytes.insert(*node, disk.spare_bytes);
+            let capacity = disk.usage.map_or(0, |usage| usage.capacity_bytes);
+            budget
+                .room_bytes
+                .insert(*node, scaled(capacity, ROOM_PERCENT, 100));
             for (group, bytes) in &disk.groups {
                 let bytes = if bodies == 0 {
                     *bytes
@@ -103,7 +129,7 @@ impl SpaceBudget {
         let open = topology
             .moves
             .values()
-            .filter(|moved| moved.outcome == MoveOutcome::Open && !is_batch(topology, moved));
+            .filter(|moved| moved.outcome == MoveOutcome::Open);
         for moved in open {
             let bytes = budget.size_of_move(topology, moved);
             for node in target_nodes(topology, moved) {
@@ -111,18 +137,26 @@ impl SpaceBudget {
             }
         }
         for (to, split) in &topology.layout.splits {
-            let bytes = budget.size_left(topology, split);
+            let moving = topology
+                .open_batch(*to)
+                .map_or(0, |batch| budget.size_of_move(topology, batch));
+            let bytes = budget.size_left(topology, split).saturating_sub(moving);
             for node in topology.groups.get(to).into_iter().flat_map(hosts) {
-                budget.subtract(node, bytes);
+                *budget.promised_bytes.entry(node).or_default() += bytes;
             }
         }
         budget
     }
 
-    /// Returns the size of a replica of each group once the splits in progress have ended.
+    /// Returns the size of a replica of each group once the splits in progress have ended. A split that lacks the room to end is
+    /// taken to stay where it is, so that it keeps no node from being relieved.
     pub(crate) fn sizes_after_splits(&self, topology: &Topology) -> BTreeMap<GroupId, u64> {
         let mut sizes = self.group_bytes.clone();
         for (to, split) in &topology.layout.splits {
+            let mut targets = topology.groups.get(to).into_iter().flat_map(hosts);
+            if !topology.is_moving_slots(*to) && !targets.all(|node| self.leaves_room(node, 0)) {
+                continue;
+            }
             sizes.insert(
                 split.from,
                 self.size(split.from) - self.size_left(topology, split),
@@ -140,12 +174,7 @@ impl SpaceBudget {
     /// Returns a node on which the mail of a slot move does not fit, if the topology does not have the move yet.
     #[must_use]
     pub fn overflowed_by(&self, topology: &Topology, moved: &SlotMove) -> Option<NodeId> {
-        // A split has reserved the space for its batches.
-        let bytes = if is_batch(topology, moved) {
-            0
-        } else {
-            self.size_of_move(topology, moved)
-        };
+        let bytes = self.size_of_move(topology, moved);
         target_nodes(topology, moved).find(|node| !self.has_room(*node, bytes))
     }
 
@@ -153,7 +182,7 @@ impl SpaceBudget {
         self.size_of_slots(topology, moved.from, moved.slots.len())
     }
 
-    pub(crate) fn size_left(&self, topology: &Topology, split: &Split) -> u64 {
+    fn size_left(&self, topology: &Topology, split: &Split) -> u64 {
         self.size_of_slots(topology, split.from, topology.slots_left(split).count())
     }
 
@@ -168,7 +197,22 @@ impl SpaceBudget {
         self.has_room(node, self.size(group))
     }
 
-    pub(crate) fn has_room(&self, node: NodeId, bytes: u64) -> bool {
+    /// Returns whether a new copy of this size, which the cluster could do without, leaves the node enough room for new mail.
+    #[must_use]
+    pub fn leaves_room(&self, node: NodeId, bytes: u64) -> bool {
+        let promised = self.promised_bytes.get(&node).unwrap_or(&0);
+        self.batch_leaves_room(node, bytes.saturating_add(*promised))
+    }
+
+    /// Likewise, for a batch of a split. Promises do not count, or two splits could wait for each other.
+    pub(crate) fn batch_leaves_room(&self, node: NodeId, bytes: u64) -> bool {
+        self.has_room(
+            node,
+            bytes.saturating_add(*self.room_bytes.get(&node).unwrap_or(&0)),
+        )
+    }
+
+    fn has_room(&self, node: NodeId, bytes: u64) -> bool {
         self.spare_bytes.get(&node).is_none_or(|spare| bytes < *spare)
     }
 
@@ -194,12 +238,6 @@ impl SpaceBudget {
 pub(crate) fn scaled(value: u64, numerator: u64, denominator: u64) -> u64 {
     let exact = u128::from(value) * u128::from(numerator) / u128::from(denominator.max(1));
     u64::try_from(exact).unwrap_or(u64::MAX)
-}
-
-/// Returns whether a slot move is part of a split.
-fn is_batch(topology: &Topology, moved: &SlotMove) -> bool {
-    let split = topology.layout.splits.get(&moved.to);
-    split.is_some_and(|split| moved.slots.iter().all(|slot| split.slots.contains(slot)))
 }
 
 fn target_nodes(topology: &Topology, moved: &SlotMove) -> impl Iterator<Item = NodeId> {

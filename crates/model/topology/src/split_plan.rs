@@ -23,7 +23,7 @@ const SPLITS_MAX: usize = 4;
 const GROUPS_PER_NODE_MIN: u64 = 3;
 /// No smaller group is split for that purpose.
 const LIMIT_BYTES_MIN: u64 = 1 << 30;
-/// The mail that moves at once. The new group has no usable backup between a batch and its next backup run.
+/// The mail that moves at once. Until the new group's next backup run, its bodies are only in the source's backup.
 const BATCH_BYTES: u64 = 50_000_000_000;
 
 /// A leader's measurement of its group.
@@ -35,6 +35,8 @@ pub struct GroupUsage {
     pub slot_bytes: BTreeMap<Slot, u64>,
     /// Whether there is a backup, and it has no run with all these slots yet.
     pub awaits_backup: bool,
+    /// By how much its bodies have grown since the measurement, which is not repeated while slots move.
+    pub grown_bytes: u64,
 }
 
 impl GroupUsage {
@@ -42,15 +44,28 @@ impl GroupUsage {
         self.slot_bytes.values().sum()
     }
 
+    /// Returns the slots that a split may take, with their mail.
+    fn movable(&self, stuck: &SlotSet) -> impl Iterator<Item = (Slot, u64)> {
+        let slots = self.slot_bytes.iter().map(|(slot, bytes)| (*slot, *bytes));
+        slots.filter(move |(slot, _)| !stuck.contains(*slot))
+    }
+
     /// No split divides a slot, so the largest does not count. A huge account therefore causes no endless splitting.
-    fn divisible_bytes(&self) -> u64 {
-        self.bytes() - self.slot_bytes.values().max().unwrap_or(&0)
+    fn divisible_bytes(&self, stuck: &SlotSet) -> u64 {
+        let sizes = || self.movable(stuck).map(|(_, bytes)| bytes);
+        sizes().sum::<u64>() - sizes().max().unwrap_or(0)
     }
 
     /// Returns the part of the group's disk space that these slots take.
     fn part_of(&self, size: u64, slots: &SlotSet) -> u64 {
         let bytes = slots.iter().filter_map(|slot| self.slot_bytes.get(&slot)).sum();
         scaled(size, bytes, self.bytes())
+    }
+
+    /// Returns the space that a copy of these slots needs. The budget counts slots, so a huge account needs more.
+    fn space_for(&self, space: &SpaceBudget, topology: &Topology, id: GroupId, slots: &SlotSet) -> u64 {
+        let counted = space.size_of_slots(topology, id, slots.len());
+        counted.max(self.part_of(space.size(id), slots))
     }
 
     /// Returns the first of the slots that together hold at least `bytes`, or all.
@@ -130,10 +145,29 @@ impl<'a> SplitPlanner<'a> {
         self.slot_counts.keys().all(|id| self.usage(*id).is_ok())
     }
 
+    /// Returns the size of a group that is compared with the limit, if it has been measured.
+    #[must_use]
+    pub fn divisible_bytes(&self, id: GroupId) -> Option<u64> {
+        Some(self.usage(id).ok()?.divisible_bytes(&self.topology.layout.stuck))
+    }
+
+    /// Returns an estimate of how much of a split's open batch has been copied, and the size of that batch.
+    #[must_use]
+    pub fn batch_progress(&self, to: GroupId) -> Option<(u64, u64)> {
+        let batch = self.topology.open_batch(to)?;
+        let stored = self.observed.disks.values().flat_map(|disk| &disk.groups);
+        let bodies = stored
+            .filter(|(id, _)| *id == batch.from)
+            .map(|(_, bytes)| *bytes)
+            .max()?;
+        let size = self.usage(batch.from).ok()?.part_of(bodies, &batch.slots);
+        Some((self.usage(to).ok()?.grown_bytes.min(size), size))
+    }
+
     /// Returns the groups above a limit that are not being split, the largest first.
     #[must_use]
     pub fn due(&self, limit: u64) -> Vec<GroupId> {
-        let size = |id: &GroupId| self.usage(*id).map_or(0, GroupUsage::divisible_bytes);
+        let size = |id: &GroupId| self.divisible_bytes(*id).unwrap_or(0);
         let groups = self.slot_counts.keys().copied();
         let mut due =
             Vec::from_iter(groups.filter(|id| size(id) > limit && !self.topology.is_splitting(*id)));
@@ -149,14 +183,14 @@ impl<'a> SplitPlanner<'a> {
         let to = self.topology.next_group().ok_or(Hold::GroupLimit)?;
         self.check_cluster()?;
         let usage = self.settled_usage(from)?;
+        let stuck = &self.topology.layout.stuck;
         let largest = usage
-            .slot_bytes
-            .iter()
-            .max_by_key(|(_, bytes)| **bytes)
-            .map(|(slot, _)| *slot);
+            .movable(stuck)
+            .max_by_key(|(_, bytes)| *bytes)
+            .map(|(slot, _)| slot);
         let held = (0..SLOT_COUNT)
             .map(Slot)
-            .filter(|slot| self.topology.slots.group_of(*slot) == from);
+            .filter(|slot| self.topology.slots.group_of(*slot) == from && !stuck.contains(*slot));
         let slots = usage.take(held.filter(|slot| Some(*slot) != largest), limit.div_ceil(2));
         let split = Split { from, slots };
         let nodes = self.place(&split, usage).ok_or(Hold::NoSpace)?;
@@ -183,15 +217,13 @@ impl<'a> SplitPlanner<'a> {
         if !topology.is_as_redundant(to, split.from) {
             return Err(Hold::Redundancy(to));
         }
-        let slots = usage.take(topology.slots_left(split), BATCH_BYTES);
-        // The reservation counts slots, so a huge account needs more.
+        let slots = topology
+            .suspect_batch(to, split)
+            .unwrap_or_else(|| usage.take(topology.slots_left(split), BATCH_BYTES));
         let space = SpaceBudget::new(topology, &self.observed.disks);
-        let reserved = space.size_left(topology, split);
-        let excess = usage
-            .part_of(space.size(split.from), &slots)
-            .saturating_sub(reserved);
+        let bytes = usage.space_for(&space, topology, split.from, &slots);
         let mut targets = topology.groups.get(&to).into_iter().flat_map(hosts);
-        if !targets.all(|node| space.has_room(node, excess)) {
+        if !targets.all(|node| space.batch_leaves_room(node, bytes)) {
             return Err(Hold::NoSpace);
         }
         Ok(Command::BeginSlotMove { slots, to })
@@ -257,8 +289,7 @@ impl<'a> SplitPlanner<'a> {
         let topology = self.topology;
         let shares = Shares::new(topology, &self.observed.disks)?;
         let space = SpaceBudget::new(topology, &self.observed.disks);
-        let reserved = space.size_of_slots(topology, split.from, split.slots.len());
-        let bytes = reserved.max(usage.part_of(space.size(split.from), &split.slots));
+        let bytes = usage.space_for(&space, topology, split.from, &split.slots);
         let source = Vec::from_iter(topology.groups.get(&split.from)?.replicas.values().copied());
         let mut open = Vec::from_iter(topology.primary_nodes().filter(|node| {
             topology
@@ -266,7 +297,7 @@ impl<'a> SplitPlanner<'a> {
                 .get(node)
                 .is_some_and(|node| node.state == NodeState::Active)
                 && !self.observed.unreachable.contains_key(node)
-                && space.has_room(*node, bytes)
+                && space.leaves_room(*node, bytes)
         }));
         // The source's nodes lose the mail that the new group gains.
         let load =

@@ -8,6 +8,7 @@ use mailstore::{GroupId, Slot};
 
 use crate::command::Rejection;
 use crate::model::{Group, Topology};
+use crate::moves::{MoveOutcome, SlotMove};
 
 /// A split in progress.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,6 +52,21 @@ impl Topology {
         self.moves
             .values()
             .any(|moved| moved.from == id || moved.to == id)
+    }
+
+    /// Returns whether a slot move is part of a split.
+    #[must_use]
+    pub fn is_batch(&self, moved: &SlotMove) -> bool {
+        let split = self.layout.splits.get(&moved.to);
+        split.is_some_and(|split| moved.slots.iter().all(|slot| split.slots.contains(slot)))
+    }
+
+    /// Returns the batch that is being copied to a split's new group.
+    #[must_use]
+    pub fn open_batch(&self, to: GroupId) -> Option<&SlotMove> {
+        self.moves
+            .values()
+            .find(|moved| moved.to == to && moved.outcome == MoveOutcome::Open && self.is_batch(moved))
     }
 
     /// Returns whether a group is the target of a split that has not sent it anything yet, so that losing it loses nothing.
@@ -102,6 +118,7 @@ impl Topology {
     }
 
     pub(crate) fn end_split(&mut self, to: GroupId) -> Result<(), Rejection> {
+        self.layout.setbacks.remove(&to);
         match self.layout.splits.remove(&to) {
             Some(split) if self.slots_left(&split).next().is_some() => Err(Rejection::Busy),
             Some(_) | None => Ok(()),

@@ -276,9 +276,10 @@ impl<'a> StandbyPlanner<'a> {
         let others = Vec::from_iter(nodes.iter().copied().filter(|node| *node != from));
         let to = self.target(id, group, &others)?;
         let shared = |node| self.topology.in_zone_of(node, &others);
+        let leaves_room = self.space.leaves_room(to, self.space.size(id));
         let helps = match &self.shares {
-            Some(shares) => shares.relieves(id, from, to) || shares.balances(id, from, to),
-            None => self.host(from).standbys >= self.host(to).standbys + 2,
+            Some(shares) => shares.relieves(id, from, to) || (leaves_room && shares.balances(id, from, to)),
+            None => leaves_room && self.host(from).standbys >= self.host(to).standbys + 2,
         };
         if !helps || shared(to) > shared(from) {
             return None;

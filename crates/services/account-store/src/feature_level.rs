@@ -125,6 +125,9 @@ fn required_level(command: &Command) -> FeatureLevel {
             | SlotStep::Own
             | SlotStep::Refuse => FeatureLevel::default(),
         },
+        Command::Rows(RowsCommand::Install(piece)) if piece.amends.is_some() => {
+            FeatureLevel::UNATTENDED_SPLITS
+        }
         Command::Rows(RowsCommand::Install(_) | RowsCommand::Remove) => FeatureLevel::default(),
     }
 }

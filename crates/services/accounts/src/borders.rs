@@ -1,5 +1,7 @@
 //! Keeps customers apart: what each agent may undo, what a rename may carry, and what ends with a domain.
 
+use std::sync::Arc;
+
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::address::Address;
@@ -12,14 +14,12 @@ use mailstore::rights::{Grantee, Rights};
 use mailstore::target::Binding;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
+use router::Listing;
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::targets::FoundTarget;
-
-const SLOTS_MOVE: StoreError =
-    StoreError::unavailable("accounts are moving between groups; try again afterwards");
 
 impl AccountRouter {
     /// Returns whether the feature level allows the commands of [`mailstore::border`]. Asks the group of the address's domain.
@@ -183,37 +183,35 @@ impl AccountRouter {
     /// Ends everything that names a domain without accounts. The tokens go first, so that they add nothing meanwhile. The domain
     /// must exist until this has succeeded, so that an interrupted call can be repeated and no customer gets it before.
     pub(crate) async fn release_domain(&self, name: &DomainName) -> Result<(), StoreError> {
-        // An account that moves during the scan could be missed in both groups.
-        let slots = || match self.topology().and_then(|topology| topology.known().get()) {
-            Some(known) if !known.moves.is_empty() => Err(SLOTS_MOVE),
-            known => Ok(known.map(|known| known.slots.clone())),
-        };
-        let before = slots()?;
         if let Some(topology) = self.topology() {
             let revoked = topology
                 .submit_and_learn(&topology::Command::RevokeDomain(name.clone()))
                 .await?;
             revoked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
         }
-        let groups: Vec<_> = self
-            .groups()
+        let domain = name.clone();
+        let named = self.list_groups(Listing {
+            subject: "links to a domain",
+            concurrency: CONCURRENT_CALLS_MAX,
+            position: |account: &AccountId| (account.slot(), *account),
+            list: Arc::new(move |node, group| {
+                let domain = domain.clone();
+                Box::pin(async move {
+                    let mut accounts = node.accounts_naming(group, &domain).await?;
+                    accounts.sort_unstable();
+                    Ok(stream::iter(accounts).map(Ok).boxed())
+                })
+            }),
+        });
+        let named: Vec<AccountId> = named.try_collect().await?;
+        let releases: Vec<_> = named
             .into_iter()
-            .map(|group| async move {
-                let named = self.at_leader(
-                    group,
-                    |node| async move { node.accounts_naming(group, name).await },
-                );
-                for account in named.await? {
-                    self.release_links(account, name).await?;
-                }
-                Ok::<_, StoreError>(())
-            })
+            .map(|account| self.release_links(account, name))
             .collect();
-        stream::iter(groups)
+        stream::iter(releases)
             .buffer_unordered(CONCURRENT_CALLS_MAX)
-            .try_collect::<()>()
-            .await?;
-        (slots()? == before).then_some(()).ok_or(SLOTS_MOVE)
+            .try_collect()
+            .await
     }
 
     async fn release_links(&self, account: AccountId, name: &DomainName) -> Result<(), StoreError> {

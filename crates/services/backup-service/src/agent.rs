@@ -184,15 +184,14 @@ impl BackupAgent {
         }
     }
 
-    /// Returns the highest group of this cluster, once the node knows its cluster.
+    /// Returns the highest group of this cluster that its backup must have, once the node knows its cluster.
     pub(crate) fn last_group(&self) -> Option<GroupId> {
-        self.replicas
-            .topology_cache()
-            .get()?
+        let known = self.replicas.topology_cache().get()?;
+        known
             .groups
             .keys()
-            .next_back()
             .copied()
+            .rfind(|id| !known.awaits_first_batch(*id))
     }
 
     pub(crate) fn group(&self, group: GroupId, now: Timestamp) -> Arc<GroupBackup> {

@@ -179,6 +179,11 @@ impl Source for GroupSource<'_> {
         last.filter(|_| is_finalized)
     }
 
+    fn retired_groups(&self) -> Vec<GroupId> {
+        let known = self.agent.replicas.topology_cache().get();
+        known.map_or_else(Vec::new, |known| known.layout.retired.iter().copied().collect())
+    }
+
     fn now(&self) -> Timestamp {
         self.agent.store.steady_now()
     }

@@ -324,7 +324,7 @@ impl LogArchive {
         // Before the file, because a leader that finds the file reads none of its bodies again.
         if lacking_bodies > 0 {
             files
-                .update_manifest(source.last_group(), |manifest| {
+                .update_manifest(Some(source), |manifest| {
                     manifest.set_lacking_bodies(*line, name.last.index, lacking_bodies)
                 })
                 .await?;
@@ -332,7 +332,7 @@ impl LogArchive {
         let bytes = files.put_segment(*line, &name, &self.buffer, packs).await?;
         loop {
             let mut newer = None;
-            let updated = files.update_manifest(source.last_group(), |manifest| {
+            let updated = files.update_manifest(Some(source), |manifest| {
                 newer = manifest
                     .log_end(*line)
                     .filter(|last| *last != name && Some(*last) != checked);

@@ -2,7 +2,7 @@
 //!
 //! A new cluster assigns its slots round-robin to groups 1 to n. Every later move is recorded in the headers of both
 //! groups. So all slots are covered if no group is missing and each slot that one group has released is owned by
-//! another.
+//! another, or [handed over](crate::handover).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use mailstore::time::Timestamp;
 use mailstore::{GroupId, Slot};
 
 use crate::error::{Damage, Error, Result};
+use crate::handover::{Cut, Handover};
 use crate::inference::GroupCount;
 use crate::reader::GroupReader;
 use crate::repository::{GroupFiles, Repository};
@@ -36,10 +37,22 @@ pub struct Coverage {
     pub as_of: BTreeMap<GroupId, Timestamp>,
     /// The number of accounts in the groups' runs, which lack those that were created later.
     pub accounts: u64,
+    /// The slots that their new group had not saved yet.
+    pub handovers: Vec<Handover>,
     /// For each slot that has moved, the newest claim to it.
     owners: HashMap<Slot, Claim>,
-    /// Slots that a group has released, with their target.
-    released: Vec<(Slot, GroupId)>,
+    /// The slots that the groups have released.
+    released: BTreeMap<Release, BTreeSet<Slot>>,
+    /// The groups whose backup is known to lack nothing that they had saved by then.
+    intact: BTreeSet<GroupId>,
+}
+
+/// The end of a move in its source. The greater one is the newer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Release {
+    epoch: u64,
+    from: GroupId,
+    to: GroupId,
 }
 
 /// Groups are saved at different times, so two may claim a slot. The greater claim is the newer.
@@ -64,18 +77,29 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn expected_groups(&self, last_group: Option<GroupId>) -> Result<Vec<GroupId>> {
-        let mut last = last_group
-            .map(|group| group.0)
-            .max(self.stated_groups)
-            .unwrap_or(1);
-        for group in self.groups().await? {
-            let recorded = match self.group(group).manifest().await {
-                Err(error) if error.is_loss() => 0,
-                manifest => manifest?.last_group,
-            };
-            last = last.max(group.0).max(recorded);
+        let (mut recorded, mut retired) = (0, BTreeSet::new());
+        let found = self.groups().await?;
+        for group in &found {
+            match self.group(*group).manifest().await {
+                Ok(manifest) => {
+                    recorded = recorded.max(manifest.last_group);
+                    retired.extend(manifest.retired_groups);
+                }
+                Err(error) if error.is_loss() => {}
+                Err(error) => return Err(error),
+            }
         }
-        Ok((1..=last.min(GROUPS_MAX)).map(GroupId).collect())
+        let known = last_group.map(|group| group.0).max(self.stated_groups);
+        let known = known.unwrap_or(1).max(recorded);
+        let last = found.iter().map(|group| group.0).fold(known, u32::max);
+        // The new group of a split is recorded before it gets a slot. Until then, a later one may be saved first.
+        let is_expected = |group: &GroupId| {
+            !retired.contains(&group.0) && (group.0 <= known || recorded == 0 || found.contains(group))
+        };
+        Ok((1..=last.min(GROUPS_MAX))
+            .map(GroupId)
+            .filter(is_expected)
+            .collect())
     }
 
     /// Reads the state of every group at a point in time, without its accounts, and checks that no slot is left out.
@@ -89,10 +113,16 @@ impl Repository {
         let mut is_count_known = last_group.is_some();
         for group in &expected {
             let reader = GroupReader::open(self.group(*group)).await?;
-            is_count_known |= reader.catalog.last_group.is_some();
+            let has_manifest = reader.catalog.last_group.is_some();
+            is_count_known |= has_manifest;
             let accounts = Accounts::None;
             match reader.state(StateQuery { at, accounts }).await {
-                Ok(Some(state)) if state.name.is_complete => coverage.add(*group, &state)?,
+                Ok(Some(state)) if state.name.is_complete => {
+                    coverage.add(*group, &state)?;
+                    coverage
+                        .intact
+                        .extend((has_manifest && !state.is_truncated).then_some(*group));
+                }
                 Ok(Some(state)) => {
                     coverage.add(*group, &state)?;
                     coverage
@@ -107,7 +137,7 @@ impl Repository {
                 Ok(None) if had_unmoved_accounts(&reader).await? => {
                     too_late.push(unsaved(&reader.files, "has no run from that time or before"));
                 }
-                Ok(None) => {}
+                Ok(None) => coverage.intact.extend(has_manifest.then_some(*group)),
                 Err(Error::Unrestorable(files)) => {
                     coverage.damage.extend(files);
                     coverage.damage.insert(unsaved(&reader.files, NO_READABLE_RUN));
@@ -139,19 +169,67 @@ impl Repository {
                 }
             }
         }
-        // The source releases slots a moment before the target owns them.
-        let hint = at.map_or(
-            "",
-            |_| "; if they were moving at that time, choose one a minute earlier or later",
-        );
-        for (target, slots) in coverage.uncovered() {
+        self.cover_released(&mut coverage, at).await?;
+        Ok(coverage)
+    }
+
+    /// Finds the last state of each slot that was released, and that no group owns.
+    async fn cover_released(&self, coverage: &mut Coverage, at: Option<Timestamp>) -> Result<()> {
+        let mut handed_over = BTreeSet::new();
+        // By slot, the target of its newest release.
+        let mut uncovered = BTreeMap::new();
+        for (release, slots) in coverage.released.clone().into_iter().rev() {
+            let is_open = |slot: &Slot| !coverage.owners.contains_key(slot) && !handed_over.contains(slot);
+            let mut slots = BTreeSet::from_iter(slots.into_iter().filter(is_open));
+            let is_newest = slots.iter().all(|slot| !uncovered.contains_key(slot));
+            slots.retain(|slot| {
+                coverage
+                    .intact
+                    .contains(uncovered.entry(*slot).or_insert(release.to))
+            });
+            let Some(&slot) = slots.first() else { continue };
+            let cut = Cut {
+                slot,
+                epoch: release.epoch,
+            };
+            let reader = GroupReader::open(self.group(release.from)).await?;
+            let accounts = Accounts::None;
+            let Some(state) = reader.state_before(cut, StateQuery { at, accounts }).await? else {
+                continue;
+            };
+            // A header says nothing about a slot that has yet to arrive, as about one that the group began with.
+            slots.retain(|slot| match state.slot_state(*slot) {
+                Ok(None) => !coverage.has_moved_to(release.from, *slot),
+                known => known.is_ok_and(|known| cut.is_ahead_of(known)),
+            });
+            if !slots.is_empty() {
+                handed_over.extend(slots.iter().copied());
+                coverage.damage.extend(state.damage.iter().cloned());
+                coverage.handovers.push(Handover {
+                    from: release.from,
+                    to: release.to,
+                    slots,
+                    as_of: state.as_of(),
+                    is_exact: is_newest && state.is_frozen(slot)?,
+                    cut,
+                });
+            }
+        }
+        let mut counts = BTreeMap::<GroupId, usize>::new();
+        for (_, target) in uncovered
+            .into_iter()
+            .filter(|(slot, _)| !handed_over.contains(slot))
+        {
+            *counts.entry(target).or_default() += 1;
+        }
+        for (target, slots) in counts {
             let detail = format!(
-                "the backup of this group lacks the accounts of {} that had moved to it{hint}",
+                "the backup of this group lacks the accounts of {} that had moved to it",
                 counted(slots, "slot")
             );
             coverage.damage.insert(self.group(target).damage("lines", detail));
         }
-        Ok(coverage)
+        Ok(())
     }
 }
 
@@ -159,7 +237,13 @@ impl Coverage {
     /// Returns whether another group has a newer state of a slot than this one.
     #[must_use]
     pub fn is_superseded(&self, group: GroupId, slot: Slot) -> bool {
-        self.owners.get(&slot).is_some_and(|claim| claim.group != group)
+        self.owners.get(&slot).is_some_and(|claim| claim.group != group) || self.handover_of(slot).is_some()
+    }
+
+    pub(crate) fn handover_of(&self, slot: Slot) -> Option<&Handover> {
+        self.handovers
+            .iter()
+            .find(|handover| handover.slots.contains(&slot))
     }
 
     fn add(&mut self, group: GroupId, state: &GroupState) -> Result<()> {
@@ -171,11 +255,18 @@ impl Coverage {
             let (moving, has_ended) = match slot_state {
                 SlotState::Owned { ended, .. } => (ended, true),
                 SlotState::Frozen { move_id: moving, .. } => (moving, false),
-                SlotState::Released { to, .. } => {
-                    self.released.extend(to.map(|to| (slot, to)));
+                SlotState::Released {
+                    epoch, to: Some(to), ..
+                } => {
+                    let release = Release {
+                        epoch,
+                        from: group,
+                        to,
+                    };
+                    self.released.entry(release).or_default().insert(slot);
                     continue;
                 }
-                SlotState::Arriving { .. } => continue,
+                SlotState::Released { to: None, .. } | SlotState::Arriving { .. } => continue,
             };
             let claim = Claim {
                 moving,
@@ -188,17 +279,9 @@ impl Coverage {
         Ok(())
     }
 
-    /// Counts, by target, the slots that were released and that no group owns.
-    fn uncovered(&self) -> BTreeMap<GroupId, usize> {
-        let mut counts = BTreeMap::new();
-        for (_, target) in self
-            .released
-            .iter()
-            .filter(|(slot, _)| !self.owners.contains_key(slot))
-        {
-            *counts.entry(*target).or_default() += 1;
-        }
-        counts
+    fn has_moved_to(&self, group: GroupId, slot: Slot) -> bool {
+        let mut releases = self.released.iter();
+        releases.any(|(release, slots)| release.to == group && slots.contains(&slot))
     }
 }
 

@@ -9,6 +9,7 @@ use mailstore::account::AccountState::Removed;
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::Domain;
+use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
 use mailstore_engine::read;
 
@@ -61,7 +62,7 @@ impl Repository {
         at: Option<Timestamp>,
     ) -> Result<(AccountState, GroupState)> {
         let readers = self.readers().await?;
-        match Self::newest_state(&readers, id, at).await? {
+        match self.newest_state(&readers, id, at).await? {
             Some(found) => Ok(found),
             None => self.account_last_seen(&readers, id, at).await,
         }
@@ -72,7 +73,7 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn address_at(&self, id: AccountId, at: Option<Timestamp>) -> Result<Option<Address>> {
-        match Self::newest_state(&self.readers().await?, id, at).await {
+        match self.newest_state(&self.readers().await?, id, at).await {
             Ok(Some((found, _))) => Ok(read::account(&found.rows)?
                 .filter(
                     |account| !matches!(account.state, Removed { purge_after } if purge_after <= found.as_of),
@@ -84,6 +85,7 @@ impl Repository {
     }
 
     async fn newest_state(
+        &self,
         readers: &[Arc<GroupReader>],
         id: AccountId,
         at: Option<Timestamp>,
@@ -100,17 +102,39 @@ impl Repository {
         // The logs of the other groups are read only if the account is new or has moved since.
         candidates.sort_by_key(|(is_listed, _)| !is_listed);
         let mut newest: Option<(AccountState, GroupState)> = None;
+        let mut is_released = false;
         for (is_listed, reader) in candidates {
             if (is_listed || newest.is_none())
-                && let Some(found) = account_in(reader, id, at).await?
-                && newest
-                    .as_ref()
-                    .is_none_or(|newest| newest.0.as_of < found.0.as_of)
+                && let Some(state) = state_with(reader, id, at).await?
             {
-                newest = Some(found);
+                is_released |= matches!(
+                    state.slot_state(id.slot())?,
+                    Some(SlotState::Released { to: Some(_), .. })
+                );
+                if let Some(found) = state.account(id).await?
+                    && newest.as_ref().is_none_or(|newest| newest.0.as_of < found.as_of)
+                {
+                    newest = Some((found, state));
+                }
             }
         }
+        if newest.is_none() && is_released {
+            return self.handed_over_account(id, at).await;
+        }
         Ok(newest)
+    }
+
+    async fn handed_over_account(
+        &self,
+        id: AccountId,
+        at: Option<Timestamp>,
+    ) -> Result<Option<(AccountState, GroupState)>> {
+        let coverage = self.coverage(at, None).await?;
+        let Some(handover) = coverage.handover_of(id.slot()) else {
+            return Ok(None);
+        };
+        let state = self.handed_over(handover, at).await?;
+        Ok(state.account(id).await?.map(|found| (found, state)))
     }
 
     async fn account_last_seen(
@@ -127,7 +151,8 @@ impl Repository {
         };
         for run in runs {
             if readable(&run).await?.is_some_and(|run| run.account(id).is_some())
-                && let Some((mut found, state)) = account_in(&run.0, id, Some(run.2.ended)).await?
+                && let Some(state) = state_with(&run.0, id, Some(run.2.ended)).await?
+                && let Some(mut found) = state.account(id).await?
             {
                 // A newer state may exist in the unreadable files.
                 found.is_truncated |= !damage.is_empty();
@@ -177,6 +202,9 @@ impl Repository {
                 seen.extend(assignments(&state, address)?);
             }
         }
+        for handover in &coverage.handovers {
+            seen.extend(assignments(&self.handed_over(handover, at).await?, address)?);
+        }
         seen.sort_unstable();
         let mut owners = Vec::new();
         for (_, id) in seen.into_iter().rev() {
@@ -202,6 +230,9 @@ impl Repository {
 /// Returns when the log after a run gave a login address to which account.
 fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
     let mut found = Vec::new();
+    for predecessor in &state.predecessors {
+        found.extend(assignments(&predecessor.state, address)?);
+    }
     for id in state.accounts() {
         for saved in state.entries_of(&Subject::Account(id)) {
             let assigned = match saved.entry()?.command {
@@ -237,19 +268,18 @@ async fn readable((reader, line, name): &GroupRun) -> Result<Option<Run>> {
     }
 }
 
-async fn account_in(
+/// Returns a group's state with the entries of one account.
+async fn state_with(
     reader: &Arc<GroupReader>,
     id: AccountId,
     at: Option<Timestamp>,
-) -> Result<Option<(AccountState, GroupState)>> {
+) -> Result<Option<GroupState>> {
     let accounts = Accounts::One(id);
-    let state = match reader.state(StateQuery { at, accounts }).await {
-        Ok(Some(state)) => state,
+    match reader.state(StateQuery { at, accounts }).await {
         // An unreadable group matters only if no other has the account. The coverage reports it then.
-        Ok(None) | Err(Error::Unrestorable(_)) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    Ok(state.account(id).await?.map(|found| (found, state)))
+        Err(Error::Unrestorable(_)) => Ok(None),
+        state => state,
+    }
 }
 
 fn not_found(damage: BTreeSet<crate::Damage>) -> Error {

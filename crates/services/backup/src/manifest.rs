@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mailstore::GroupId;
 use packs::file::{self, FileWriter, Kind, new_id};
 use prost::Message;
 
@@ -14,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::names::{RunName, SegmentName, Timeline};
 use crate::repository::GroupFiles;
 use crate::retention::Retention;
+use crate::source::Source;
 
 pub(crate) const MANIFEST: &str = "manifest";
 
@@ -23,6 +23,8 @@ struct WireManifest {
     last_group: u32,
     #[prost(message, repeated, tag = "2")]
     lines: Vec<WireTimeline>,
+    #[prost(uint32, repeated, tag = "3")]
+    retired_groups: Vec<u32>,
 }
 
 /// A timeline and its files, identified by file name.
@@ -44,6 +46,8 @@ struct WireTimeline {
 pub(crate) struct Manifest {
     /// The cluster has groups 1 to this one.
     pub(crate) last_group: u32,
+    /// Except for these, which were removed before they had any account.
+    pub(crate) retired_groups: BTreeSet<u32>,
     pub(crate) lines: BTreeMap<Timeline, RecordedTimeline>,
 }
 
@@ -123,6 +127,7 @@ impl Manifest {
         });
         let wire = WireManifest {
             last_group: self.last_group,
+            retired_groups: self.retired_groups.iter().copied().collect(),
             lines: lines.collect(),
         };
         wire.encode_to_vec()
@@ -143,6 +148,7 @@ impl Manifest {
         });
         Some(Self {
             last_group: wire.last_group,
+            retired_groups: wire.retired_groups.iter().copied().collect(),
             lines: lines.collect::<Option<_>>()?,
         })
     }
@@ -166,13 +172,14 @@ impl GroupFiles {
         }
     }
 
-    /// Changes the manifest. A missing or damaged one is rebuilt from a listing if `last_group` is given, and else left so.
+    /// Changes the manifest. A missing or damaged one is rebuilt from a listing if the `source` knows the groups, and else left so.
     /// Returns whether it was written.
     pub(crate) async fn update_manifest(
         &self,
-        last_group: Option<GroupId>,
+        source: Option<&dyn Source>,
         change: impl FnOnce(&mut Manifest),
     ) -> Result<bool> {
+        let last_group = source.and_then(Source::last_group);
         let _guard = self.manifest_lock().lock().await;
         let stored = match self.manifest().await {
             Err(error) if error.is_loss() => None,
@@ -184,6 +191,10 @@ impl GroupFiles {
             (None, None) => return Ok(false),
         };
         manifest.last_group = manifest.last_group.max(last_group.map_or(0, |group| group.0));
+        let retired = source.map(Source::retired_groups).unwrap_or_default();
+        manifest
+            .retired_groups
+            .extend(retired.iter().map(|group| group.0));
         change(&mut manifest);
         if stored.as_ref() == Some(&manifest) {
             return Ok(false);

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::command::Subject;
-use mailstore::{AccountId, BlobId, StoreError};
+use mailstore::slots::SlotState;
+use mailstore::{AccountId, BlobId, Slot, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, Rows};
 use packs::file::new_id;
@@ -77,7 +78,7 @@ impl GroupFiles {
         source: &dyn Source,
         progress: &Progress,
     ) -> Result<(RunName, u64)> {
-        let (from, header) = starting_point(source).await?;
+        let (mut from, mut header) = starting_point(source).await?;
         let mut before = match scope {
             Scope::Group => self.newest_run(line).await?,
             Scope::GroupFull | Scope::Accounts(_) => Run::default(),
@@ -116,26 +117,52 @@ impl GroupFiles {
                 before = Run::default();
                 continue;
             }
+            let (now, later_header) = starting_point(source).await?;
+            if released_slots(&later_header)? != released_slots(&header)? {
+                // The run lacks the accounts that had left when it reached them, but its header claims their slots.
+                tracing::info!(
+                    group = self.group().0,
+                    "slots have left during a backup run; repeating it for what has changed"
+                );
+                (from, header, before) = (now, later_header, run);
+                continue;
+            }
             run.packs = packs.into_iter().chain(new.iter().map(|pack| pack.id)).collect();
-            let [a, b, c, d, ..] = new_id();
-            let name = RunName {
-                ended: source.now(),
-                from,
-                is_complete: !matches!(scope, Scope::Accounts(_)),
-                id: u32::from_be_bytes([a, b, c, d]),
-            };
-            self.check_writer().await?;
-            self.check_log_end(line, None, source).await?;
-            self.put_run(line, &name, &run).await?;
-            self.update_manifest(source.last_group(), |manifest| {
-                manifest.add_run(line, name);
-                if name.is_complete {
-                    manifest.set_lacking_bodies(line, from.index, run.lost);
-                }
-            })
-            .await?;
-            return Ok((name, bytes));
+            let is_complete = !matches!(scope, Scope::Accounts(_));
+            return Ok((
+                self.finish_run(line, from, is_complete, &run, source).await?,
+                bytes,
+            ));
         }
+    }
+
+    /// Writes the record of a run, and lists it in the manifest.
+    async fn finish_run(
+        &self,
+        line: Timeline,
+        from: Position,
+        is_complete: bool,
+        run: &Run,
+        source: &dyn Source,
+    ) -> Result<RunName> {
+        let [a, b, c, d, ..] = new_id();
+        let name = RunName {
+            ended: source.now(),
+            from,
+            is_complete,
+            id: u32::from_be_bytes([a, b, c, d]),
+        };
+        self.check_writer().await?;
+        self.check_log_end(line, None, source).await?;
+        self.put_run(line, &name, run).await?;
+        self.update_manifest(Some(source), |manifest| {
+            manifest.add_run(line, name);
+            if name.is_complete {
+                manifest.set_lacking_bodies(line, from.index, run.lost);
+            }
+        })
+        .await?;
+        Ok(name)
     }
 
     /// Returns the timeline's newest readable complete run, or an empty run if there is none.
@@ -172,6 +199,22 @@ async fn starting_point(source: &dyn Source) -> Result<(Position, WireRows)> {
             SubjectState::Gone | SubjectState::Unchanged => return Ok((from, WireRows::default())),
         }
     }
+}
+
+/// Returns the slots that have moved to other groups, each with the epoch of its release.
+fn released_slots(header: &WireRows) -> Result<Vec<(Slot, u64)>> {
+    let mut rows = MemoryRows::new();
+    header.clone().add_to(&mut rows);
+    let released = read::slot_states(&rows)?.into_iter().filter_map(|(slot, state)| {
+        let SlotState::Released {
+            epoch, to: Some(_), ..
+        } = state
+        else {
+            return None;
+        };
+        Some((slot, epoch))
+    });
+    Ok(released.collect())
 }
 
 impl Saver<'_> {

@@ -64,6 +64,9 @@ pub trait Source: Send + Sync {
     /// updating them, so none is written until the upgrade is finalized.
     fn last_group(&self) -> Option<GroupId>;
 
+    /// Returns the groups that were removed before they had any account, and that a backup therefore need not have.
+    fn retired_groups(&self) -> Vec<GroupId>;
+
     /// Returns the current time from the clock that timestamps entries.
     fn now(&self) -> Timestamp;
 }

@@ -19,6 +19,7 @@ use prost::Message;
 use tokio::sync::OnceCell;
 
 use crate::error::{Damage, Error, Result};
+use crate::handover::{Cut, Predecessor};
 use crate::log::{self, SavedEntry};
 use crate::names::{RunName, Timeline};
 use crate::reader::{GroupReader, Packs};
@@ -28,7 +29,7 @@ use crate::run::{self, Run, SavedAccount};
 
 /// Upper bound on clock skew between leaders, in milliseconds: no entry after a segment is older than its last one by
 /// more.
-const CLOCK_SKEW_MAX: u64 = 60_000;
+pub(crate) const CLOCK_SKEW_MAX: u64 = 60_000;
 
 /// Which state of a group to load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,14 +56,19 @@ impl StateQuery {
 /// A group's state at a point in time.
 pub struct GroupState {
     pub(crate) reader: Arc<GroupReader>,
-    wanted: StateQuery,
+    pub(crate) wanted: StateQuery,
+    /// The release before which the log is to end, and its time if the log has it.
+    pub(crate) cut: Option<Cut>,
+    pub(crate) released: Option<Timestamp>,
+    /// The former states of the slots that have arrived since the run began.
+    pub(crate) predecessors: Vec<Predecessor>,
     pub(crate) line: Timeline,
     pub(crate) name: RunName,
     pub(crate) run: Run,
     /// Accounts that were backed up individually after the run, and when.
     newer: BTreeMap<AccountId, (Timestamp, SavedAccount)>,
     /// The header at the start of the run, and at the requested time.
-    header: MemoryRows,
+    pub(crate) header: MemoryRows,
     final_header: MemoryRows,
     entries: BTreeMap<Subject, Vec<SavedEntry>>,
     /// A summary of the entries after a gap in the log. They cannot be applied: their UIDs may refer to other messages.
@@ -112,13 +118,18 @@ impl GroupReader {
         runs.retain(|(_, run)| wanted.includes(run.ended));
         // Runs of single accounts serve as the base only if nothing else does.
         runs.sort_by_key(|(_, run)| !run.is_complete);
-        self.state_from(runs, wanted).await
+        let mut state = self.state_from(runs, wanted, None).await?;
+        if let Some(state) = &mut state {
+            state.load_predecessors().await?;
+        }
+        Ok(state)
     }
 
-    async fn state_from(
+    pub(crate) async fn state_from(
         self: &Arc<Self>,
         runs: Vec<(Timeline, RunName)>,
         wanted: StateQuery,
+        cut: Option<Cut>,
     ) -> Result<Option<GroupState>> {
         let (mut damage, mut needed) = (BTreeSet::new(), 0);
         let (mut base, mut newer) = (None::<(Timeline, RunName, Run)>, BTreeMap::new());
@@ -152,6 +163,9 @@ impl GroupReader {
         let mut state = GroupState {
             reader: Arc::clone(self),
             wanted,
+            cut,
+            released: None,
+            predecessors: Vec::new(),
             line,
             name,
             run,
@@ -193,7 +207,9 @@ impl GroupState {
         // Two leaders may have archived the same entries, so files can overlap and substitute for each other.
         let (mut reached, mut seen) = (self.name.from.index, self.name.from.index);
         let (mut unreadable, mut time_reached) = (Vec::new(), Timestamp(0));
-        while let Some((name, entries)) = reads.next().await {
+        while self.released.is_none()
+            && let Some((name, entries)) = reads.next().await
+        {
             let entries = match entries {
                 Ok(entries) => entries,
                 Err(error) => {
@@ -219,6 +235,12 @@ impl GroupState {
     }
 
     fn keep(&mut self, entry: SavedEntry, is_contiguous: bool) -> Result<()> {
+        if let Some(cut) = self.cut.filter(|_| self.released.is_none()) {
+            self.released = cut.is_release(&entry)?.then_some(entry.time);
+        }
+        if self.released.is_some() {
+            return Ok(());
+        }
         let is_in_time = self.wanted.includes(entry.time);
         if is_in_time && is_contiguous {
             self.as_of = self.as_of.max(entry.time);
@@ -266,7 +288,8 @@ impl GroupState {
             Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
         });
         let others = self.newer.keys().chain(self.after_gap.keys()).copied();
-        let all: BTreeSet<_> = listed.chain(changed).chain(others).collect();
+        let inherited = self.predecessors.iter().flat_map(Predecessor::accounts);
+        let all: BTreeSet<_> = listed.chain(changed).chain(others).chain(inherited).collect();
         all.into_iter().collect()
     }
 
@@ -275,8 +298,13 @@ impl GroupState {
     /// # Errors
     /// If an entry cannot be decoded.
     pub fn domains(&self) -> Result<Vec<Domain>> {
-        let saved = self.run.domains.iter();
+        let mut saved = Vec::new();
+        for predecessor in &self.predecessors {
+            saved.extend(predecessor.domains()?);
+        }
         let mut domains: BTreeMap<_, _> = saved
+            .iter()
+            .chain(&self.run.domains)
             .map(|domain| (Subject::Domain(domain.name.id()), domain.clone()))
             .collect();
         for subject in self
@@ -327,7 +355,11 @@ impl GroupState {
     #[must_use]
     pub fn address_of(&self, id: AccountId) -> Option<&Address> {
         let created_as = || self.after_gap.get(&id)?.created_as.as_ref();
-        self.saved(id).map(|saved| &saved.address).or_else(created_as)
+        let inherited = || self.predecessor_of(id)?.state.address_of(id);
+        self.saved(id)
+            .map(|saved| &saved.address)
+            .or_else(created_as)
+            .or_else(inherited)
     }
 
     /// Returns how many messages an account had, as far as that is known without its rows.
@@ -381,6 +413,9 @@ impl GroupState {
     pub async fn account(&self, id: AccountId) -> Result<Option<AccountState>> {
         if read::check_slot(&self.final_header, id.slot())?.is_err() {
             return Ok(None);
+        }
+        if let Some(inherited) = self.inherited_account(id).await? {
+            return Ok(read::account(&inherited.rows)?.map(|_| inherited));
         }
         let (mut damage, mut current) = (BTreeSet::new(), Some(self));
         while let Some(state) = current {
@@ -466,7 +501,7 @@ impl GroupState {
         let load = || async {
             let mut runs = self.reader.catalog.runs();
             runs.retain(|(_, run)| run.is_complete && *run < self.name);
-            match self.reader.state_from(runs, self.wanted).await {
+            match self.reader.state_from(runs, self.wanted, self.cut).await {
                 Err(error) if error.is_loss() => Ok(None),
                 state => state.map(|state| state.map(Box::new)),
             }

@@ -13,6 +13,7 @@ mod inference;
 mod moves;
 mod prune;
 mod replica;
+mod splits;
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Sends the queued events ([`mailstore::webhook`]) of the accounts whose groups this node leads.
 //!
 //! An account's events go one at a time, in order. What the receiver has confirmed is kept in memory and committed every few
-//! seconds, so the next leader may repeat some. A failed attempt costs no log entry, and nothing here can delay mail.
+//! seconds, so the next leader may repeat some; while its slot moves, at once. A failed attempt costs no log entry, and nothing here can delay mail.
 //!
 //! Retries after the first have their own senders, so accounts whose events the receiver rejects delay no other account.
 
@@ -110,6 +110,7 @@ impl Webhooks {
                 tokio::join!(
                     find_queues(&self.store, &due.webhook_events, read::has_events, found),
                     self.schedule_found(queues),
+                    self.commit_departing(),
                     join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Main))),
                     join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Retry)))
                 )
@@ -127,6 +128,39 @@ impl Webhooks {
                 self.schedule.found(queue, status);
             }
         }
+    }
+
+    /// Commits what the receiver has confirmed of the accounts whose slots begin to move, so that their new group does not repeat it.
+    async fn commit_departing(&self) {
+        let mut departures = self.store.replication().departures();
+        while departures.changed().await.is_ok() {
+            let mut queues = Vec::from_iter(
+                self.progress
+                    .lock()
+                    .iter()
+                    .map(|(queue, progress)| (*queue, *progress)),
+            );
+            queues.retain(|(queue, progress)| progress.uncommitted.is_some() && self.is_departing(*queue));
+            let commit = |(queue, progress): (AccountQueue, Progress)| async move {
+                if let Err(error) = self
+                    .commit(queue, WebhookCommand::Acknowledge(progress.confirmed))
+                    .await
+                {
+                    tracing::debug!(account = %queue.account, %error, "failed to dequeue webhook events before a move");
+                }
+            };
+            for some in queues.chunks(SENDERS as usize) {
+                join_all(some.iter().copied().map(commit)).await;
+            }
+        }
+    }
+
+    fn is_departing(&self, queue: AccountQueue) -> bool {
+        let departures = self.store.replication().departures();
+        let departures = departures.borrow();
+        departures
+            .get(&queue.group)
+            .is_some_and(|slots| slots.contains(queue.account.slot()))
     }
 
     async fn run_sender(&self, options: &WebhookOptions, lane: Lane) {
@@ -227,8 +261,10 @@ impl Webhooks {
             tracing::warn!(%account, event = number.0, "dropped a webhook event that is too large");
             self.attempts.count_dropped(1, now);
         }
+        let is_departing = self.is_departing(queue);
         self.update(queue, |progress| {
             let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
+            let due = if is_departing { now } else { due };
             (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));
         });
         Ok(true)

@@ -5,6 +5,7 @@
 //! all changes are durable. Readers that have it open can finish.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -26,6 +27,8 @@ const STEP_BYTES: u64 = 4 * 1024 * 1024;
 const FILLING_FREE_PERCENT: u128 = 15;
 /// On a filling disk, segments are compacted below this percentage of live bytes.
 const FILLING_LIVE_PERCENT: u64 = 95;
+/// The steps that one request for room allows. Whoever still waits afterwards has asked again by then.
+const STEPS_PER_REQUEST: u32 = 256;
 
 /// What a compaction step did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,13 +77,27 @@ impl BlobStore {
         self.step(self.shared.options.compact_below_percent.into(), None)
     }
 
-    /// Performs a step that also compacts segments with little garbage, but only while the disk is filling. Groups share segments,
+    /// Lets the next calls of [`filling_step`](Self::filling_step) work even if the disk is not filling.
+    pub fn request_room(&self) {
+        self.shared
+            .requested_steps
+            .store(STEPS_PER_REQUEST, Ordering::Relaxed);
+    }
+
+    /// Performs a step that also compacts segments with little garbage, but only on request or while the disk is filling. Groups share segments,
     /// so the bodies of a replica that has left are a small part of each. The caller should pace these steps, which may copy
     /// nineteen bytes to free one.
     ///
     /// # Errors
     /// [`Error::NoSpace`] and disk errors.
     pub fn filling_step(&self) -> Result<CompactionStep> {
+        let requested = &self.shared.requested_steps;
+        if requested
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |steps| steps.checked_sub(1))
+            .is_ok()
+        {
+            return self.step(FILLING_LIVE_PERCENT, None);
+        }
         let space = self.space()?;
         let spare = u128::from(space.spare_bytes());
         // A node that has reached its reserve leads again only with a quarter of the reserve to spare.

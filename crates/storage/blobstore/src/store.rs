@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
@@ -43,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) indexing: Mutex<()>,
     /// Held during a compaction step.
     pub(crate) compacting: Mutex<Backlog>,
+    /// The thorough compaction steps that are to run even though the disk is not filling.
+    pub(crate) requested_steps: AtomicU32,
     pub(crate) queue: Queue,
     pub(crate) chunk_tables: Mutex<ChunkTables>,
     pub(crate) syncs: SyncRequests,
@@ -385,6 +387,7 @@ impl Shared {
             chunk_tables: Mutex::new(ChunkTables::new()),
             indexing: Mutex::default(),
             compacting: Mutex::default(),
+            requested_steps: AtomicU32::new(0),
             options,
             wake_indexer,
         }

@@ -9,7 +9,7 @@ use consensus::{PeerCall, PeerCallKind, PeerTransport};
 use futures::StreamExt;
 use mailstore::command::Subject;
 use mailstore::ports::{BoxStream, Piece};
-use mailstore::slots::{SlotCommand, SlotSet};
+use mailstore::slots::{MoveId, SlotCommand, SlotSet};
 use mailstore::{BlobId, GroupId, NodeId, StoreError};
 use replicas::{ContentPeer, ContentPush, NodeAddress, PeerLink, PeerLinks, StoredContentHandler};
 use rpc::{
@@ -193,8 +193,8 @@ impl GroupControl for SimPeerLink {
         self.control().await?.shared_settings().await
     }
 
-    async fn disk_space(&self) -> Result<rpc::DiskView, StoreError> {
-        self.control().await?.disk_space().await
+    async fn disk_space(&self, needs_room: bool) -> Result<rpc::DiskView, StoreError> {
+        self.control().await?.disk_space(needs_room).await
     }
 
     async fn group_history(&self, group: GroupId) -> Result<bytes::Bytes, StoreError> {
@@ -322,8 +322,13 @@ impl SlotControl for SimPeerLink {
         group: GroupId,
         subject: Subject,
         after: Option<Bytes>,
+        moving: Option<MoveId>,
+        since: Option<u64>,
     ) -> Result<SubjectRows, StoreError> {
-        self.slots().await?.subject_rows(group, subject, after).await
+        self.slots()
+            .await?
+            .subject_rows(group, subject, after, moving, since)
+            .await
     }
 
     async fn copy_slots(&self, slots: SlotMove, urgent: bool) -> Result<CopyProgress, StoreError> {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use topology::{Hold, Shares, Topology};
 
 use super::{full_nodes, name};
+use crate::arguments::size::human;
 use crate::cluster_service::ClusterService;
 use crate::console::Console;
 use crate::error::CliError;
@@ -35,11 +36,14 @@ const NODE_COLUMNS: [Column; 8] = [
     ("PLANNED", Align::Right),
 ];
 
-const SPLIT_COLUMNS: [Column; 5] = [
+const SPLIT_COLUMNS: [Column; 8] = [
     ("SPLIT GROUP", Align::Right),
     ("NEW GROUP", Align::Right),
     ("MAIL", Align::Right),
+    ("COUNTED", Align::Right),
+    ("LIMIT", Align::Right),
     ("SLOTS LEFT", Align::Right),
+    ("BATCH COPIED", Align::Right),
     ("WAITS BECAUSE", Align::Left),
 ];
 
@@ -111,6 +115,13 @@ pub(super) fn show(
             "\nPinned against balancing (group unpin): {groups}."
         )?;
     }
+    if !layout.stuck.is_empty() {
+        let slots = Vec::from_iter(layout.stuck.iter().map(|slot| slot.0.to_string())).join(", ");
+        writeln!(
+            console.output,
+            "\nSlots that failed to move, and that splits leave alone: {slots}."
+        )?;
+    }
     if layout.is_paused {
         writeln!(console.output, "\nThe layout is paused (layout resume).")?;
     }
@@ -123,14 +134,21 @@ fn show_splits(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut table = TableWriter::begin(console.output, SPLIT_COLUMNS);
+    let cell = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let limit = cell(snapshot.split_limit().map(human));
     for split in splits {
         table.push([
             split.from.0.to_string(),
-            split.to.map_or_else(|| "-".to_owned(), |to| to.0.to_string()),
+            cell(split.to.map(|to| to.0.to_string())),
             snapshot.size_cell(split.from),
-            split
-                .to
-                .map_or_else(|| "-".to_owned(), |_| split.slots_left.to_string()),
+            cell(split.bytes.map(human)),
+            limit.clone(),
+            cell(split.to.map(|_| split.slots_left.to_string())),
+            cell(
+                split
+                    .batch
+                    .map(|(copied, size)| format!("{} of {}", human(copied), human(size))),
+            ),
             cause(snapshot, split.hold).unwrap_or_default(),
         ])?;
     }
@@ -215,6 +233,8 @@ fn value(snapshot: &ClusterSnapshot, rebalance_plan: &RebalancePlan) -> Value {
         "nodes": snapshot.topology.nodes.keys().map(node).collect::<Vec<_>>(),
         "splits": snapshot.splits().iter().map(|split| split_value(snapshot, split)).collect::<Vec<_>>(),
         "pinned": snapshot.topology.layout.pinned.iter().map(|group| group.0).collect::<Vec<_>>(),
+        "split_limit_bytes": snapshot.split_limit(),
+        "stuck_slots": snapshot.topology.layout.stuck.iter().map(|slot| slot.0).collect::<Vec<_>>(),
         "paused": snapshot.topology.layout.is_paused,
     })
 }
@@ -224,6 +244,9 @@ pub(crate) fn split_value(state: &ClusterState, split: &SplitState) -> Value {
         "group": split.from.0,
         "new_group": split.to.map(|to| to.0),
         "slots_left": split.to.map(|_| split.slots_left),
+        "counted_bytes": split.bytes,
+        "batch_bytes": split.batch.map(|(_, size)| size),
+        "batch_copied_bytes": split.batch.map(|(copied, _)| copied),
         "waits_because": cause(state, split.hold),
     })
 }

@@ -12,6 +12,17 @@ use crate::{CallCost, Error, Result};
 
 /// Subjects scanned per view. An open view blocks writes to the tables.
 const SUBJECTS_PER_VIEW: usize = 256;
+/// Maximum size of the keys in a chunk of changes, so that its deletions fit into one entry beside its rows.
+const CHANGED_KEY_BYTES_MAX: usize = 64 * 1024;
+
+/// What a reader that follows the changes of a subject has of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Follower {
+    /// Identifies the reader. A replica notes changes for one at a time.
+    pub id: u64,
+    /// The subject's last-modified index when it last read it.
+    pub since: Option<u64>,
+}
 
 /// A consistent chunk of a subject's rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,6 +33,10 @@ pub struct SubjectChunk {
     pub rows: Vec<(Bytes, Bytes)>,
     /// Whether this is the last chunk.
     pub is_last: bool,
+    /// Whether it has only rows that have changed.
+    pub amends: bool,
+    /// The keys of those that have been deleted, ascending.
+    pub removed: Vec<Bytes>,
 }
 
 impl<M: Machine> Group<M> {
@@ -64,27 +79,69 @@ impl<M: Machine> Group<M> {
     ) -> Result<SubjectChunk> {
         self.with_view(CallCost::Long, move |view| {
             let index = tables::subject_index_in(view, &subject)?;
-            let mut chunk = SubjectChunk {
+            chunk_of_all(
                 index,
-                rows: Vec::new(),
-                is_last: true,
-            };
-            let mut bytes = 0;
-            let from = after
-                .as_ref()
-                .map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
-            let rows = SubjectRows::reading(view, &subject);
-            rows.scan(from, Bound::Unbounded, &mut |key, value| {
-                chunk.is_last = bytes < bytes_max;
-                if chunk.is_last {
-                    bytes += key.len() + value.len();
-                    chunk.rows.push((Bytes::copy_from_slice(key), value.clone()));
-                }
-                chunk.is_last
-            })?;
-            Ok(chunk)
+                &SubjectRows::reading(view, &subject),
+                after.as_ref(),
+                bytes_max,
+            )
         })
         .await
+    }
+
+    /// Like [`subject_chunk`](Self::subject_chunk), but returns only what has changed since the follower's last read, if that is known.
+    ///
+    /// # Errors
+    /// [`Error::Tables`].
+    pub async fn changed_chunk(
+        &self,
+        subject: Subject,
+        follower: Follower,
+        after: Option<Bytes>,
+        bytes_max: usize,
+    ) -> Result<SubjectChunk> {
+        let read = move |index, rows: &SubjectRows<'_>, changed: Option<&[Bytes]>| match changed {
+            Some(keys) => {
+                let first = keys.partition_point(|key| Some(key) <= after.as_ref());
+                chunk_of_keys(index, rows, &keys[first..], bytes_max)
+            }
+            None => chunk_of_all(index, rows, after.as_ref(), bytes_max),
+        };
+        self.read_changes(subject, follower, read).await?
+    }
+
+    /// Runs a query on a subject's last-modified index, its rows, and the keys that have changed since the follower's last read, if
+    /// those are known. From then on, the replica notes the subject's changes.
+    ///
+    /// # Errors
+    /// [`Error::Tables`].
+    pub async fn read_changes<T, F>(&self, subject: Subject, follower: Follower, query: F) -> Result<T>
+    where
+        T: Send + 'static,
+        F: FnOnce(Option<u64>, &SubjectRows<'_>, Option<&[Bytes]>) -> T + Send + 'static,
+    {
+        let tables = self.machine.applier.share_tables();
+        let read = move || {
+            tables.follow_changes(follower.id, &subject)?;
+            in_view(&tables, |view| {
+                let index = tables::subject_index_in(view, &subject)?;
+                // After the view has been opened, so that the keys include all changes that it shows.
+                let since = follower.since.filter(|since| Some(*since) <= index);
+                let changed = since.and_then(|since| tables.changed_keys(&subject, since));
+                run_query(view, &subject, |_, rows| query(index, rows, changed.as_deref()))
+            })
+        };
+        self.fail_if_shard_lost(self.machine.blocking.run(read).await?)
+    }
+
+    /// Keeps the notes of changes, which otherwise expire ten minutes after their last use.
+    pub fn keep_changes(&self) {
+        self.machine.applier.tables().keep_changes();
+    }
+
+    /// Stops noting changes.
+    pub fn forget_changes(&self) {
+        self.machine.applier.tables().forget_changes();
     }
 
     /// Returns the subjects selected by `wanted`, excluding the header, each with its last-modified index and the
@@ -136,6 +193,59 @@ impl<M: Machine> Group<M> {
             }
         })
     }
+}
+
+fn chunk_of_all(
+    index: Option<u64>,
+    rows: &SubjectRows<'_>,
+    after: Option<&Bytes>,
+    bytes_max: usize,
+) -> Result<SubjectChunk> {
+    let mut chunk = SubjectChunk {
+        index,
+        is_last: true,
+        ..SubjectChunk::default()
+    };
+    let mut bytes = 0;
+    let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
+    rows.scan(from, Bound::Unbounded, &mut |key, value| {
+        chunk.is_last = bytes < bytes_max;
+        if chunk.is_last {
+            bytes += key.len() + value.len();
+            chunk.rows.push((Bytes::copy_from_slice(key), value.clone()));
+        }
+        chunk.is_last
+    })?;
+    Ok(chunk)
+}
+
+fn chunk_of_keys(
+    index: Option<u64>,
+    rows: &SubjectRows<'_>,
+    keys: &[Bytes],
+    bytes_max: usize,
+) -> Result<SubjectChunk> {
+    let mut chunk = SubjectChunk {
+        index,
+        amends: true,
+        ..SubjectChunk::default()
+    };
+    let (mut key_bytes, mut value_bytes) = (0, 0);
+    for key in keys {
+        if key_bytes >= CHANGED_KEY_BYTES_MAX || value_bytes >= bytes_max {
+            return Ok(chunk);
+        }
+        key_bytes += key.len();
+        match rows.get(key)? {
+            Some(value) => {
+                value_bytes += value.len();
+                chunk.rows.push((key.clone(), value));
+            }
+            None => chunk.removed.push(key.clone()),
+        }
+    }
+    chunk.is_last = true;
+    Ok(chunk)
 }
 
 /// Runs a closure on a consistent view of the tables.

@@ -45,6 +45,30 @@ fn scan(rows: &SubjectRows<'_>) -> Vec<(Vec<u8>, Bytes)> {
 }
 
 #[test]
+fn changes_are_known_from_when_a_subject_is_followed_until_the_notes_are_dropped() {
+    let (tables, followed, other) = (tables(), subject("a"), subject("ab"));
+    put(&tables, &followed, &[("old", "1")], 3);
+    tables.follow_changes(1, &followed).expect("read");
+    put(&tables, &followed, &[("x", "1"), ("y", "1")], 4);
+    put(&tables, &other, &[("z", "1")], 5);
+    put(&tables, &followed, &[("x", "2")], 6);
+    assert_eq!(tables.changed_keys(&other, 5), None);
+    assert_eq!(tables.changed_keys(&followed, 2), None);
+    assert_eq!(tables.changed_keys(&followed, 3).expect("known"), ["x", "y"]);
+    assert_eq!(tables.changed_keys(&followed, 4).expect("known"), ["x"]);
+    assert_eq!(tables.changed_keys(&followed, 3), None, "forgotten");
+    tables.follow_changes(2, &followed).expect("read");
+    assert_eq!(
+        tables.changed_keys(&followed, 4),
+        None,
+        "noted for another reader"
+    );
+    assert_eq!(tables.changed_keys(&followed, 6), Some(Vec::new()));
+    tables.reset().expect("reset");
+    assert_eq!(tables.changed_keys(&followed, 6), None);
+}
+
+#[test]
 fn applied_state_round_trips_and_is_cleared_by_reset() {
     let tables = tables();
     assert_eq!(tables.applied().expect("read"), AppliedState::default());

@@ -228,6 +228,7 @@ fn rows_command() -> impl Strategy<Value = (Subject, Command)> {
             move_id: MoveId(moving),
             copy,
             source_index: 1,
+            amends: None,
             piece,
             last,
             rows: vec![CopiedRow {

@@ -16,7 +16,10 @@ use crate::wording::span;
 
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
-    let without = groups.keys().filter(|id| state.leader(**id).is_none());
+    // The controller replaces a disposable group, and nobody misses it meanwhile.
+    let without = groups
+        .keys()
+        .filter(|id| state.leader(**id).is_none() && !state.topology.is_disposable(**id));
     let without: Vec<GroupId> = without.copied().collect();
     let Some((which, first)) = format_groups(&without).zip(without.first()) else {
         return Vec::new();
@@ -42,7 +45,8 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         return Vec::new();
     }
     let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
-    let has_leaders = state.topology.groups.keys().all(|id| state.leader(*id).is_some());
+    let mut groups = state.topology.groups.keys();
+    let has_leaders = groups.all(|id| state.leader(*id).is_some() || state.topology.is_disposable(*id));
     let foreign = foreign(cluster);
     let silent = state.silent().into_iter();
     let silent = silent.filter(|(node, _)| !foreign.contains(state.name(*node).as_str()));

@@ -1,5 +1,8 @@
 //! Disks that are filling and groups that are too large, and how the space that the cluster already has would help.
 
+use std::time::Duration;
+
+use host::size::human;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use topology::{FeatureLevel, Hold, NodeState, Share, SplitPlanner, Topology};
@@ -15,13 +18,43 @@ const GROUP_BYTES_MAX: u64 = 500 << 30;
 const GROUP_BYTES_MIN: u64 = 1 << 30;
 /// A node below this share could take a part of a group.
 const ROOMY: Share = Share::percent(75);
+/// A longer pause of the layout has probably been forgotten.
+const PAUSE_TIME_MAX: Duration = Duration::from_hours(24);
 /// Its fix is a command that changes nothing, because the cluster is already at work.
 const WATCH: &str = "facteur layout watch";
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let mut problems = filling_disks(&cluster.state);
     problems.extend(differing_limits(&cluster.state).or_else(|| large_groups(&cluster.state)));
+    problems.extend(long_pause(&cluster.state));
     problems
+}
+
+fn long_pause(state: &ClusterState) -> Option<Problem> {
+    let fix = Fix::new(
+        "Meanwhile no group splits, and no filling disk is relieved. Resume it.",
+        "facteur layout resume",
+    );
+    let text = "the layout has been paused for more than a day";
+    (state.pause_time() > PAUSE_TIME_MAX).then(|| Problem::new(Check::Disks, text, fix))
+}
+
+/// Returns what gives a split the room that it waits for.
+fn room_for_splits(state: &ClusterState) -> Fix {
+    let garbage = state.garbage_in_the_way().into_iter();
+    let garbage =
+        Vec::from_iter(garbage.map(|(node, bytes)| format!("{} on {}", human(bytes), state.name(node))));
+    let advice = if garbage.is_empty() {
+        "Return cordoned and drained nodes to service. If none has the room, enlarge a volume or add a node."
+            .to_owned()
+    } else {
+        format!(
+            "Deleted and moved mail takes that room: {}. The nodes free it by themselves once `storage.blob_retention` has passed, \
+             and the split then goes on. Wait for that before you add a disk.",
+            garbage.join(", ")
+        )
+    };
+    Fix::new(advice, "facteur layout plan")
 }
 
 /// Returns what makes room on these nodes. Another machine is the last resort.
@@ -208,18 +241,13 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
             starting(state, "Smaller groups move and recover sooner."),
         );
     }
-    let stuck = splits
-        .filter(|split| split.hold == Some(Hold::NoSpace))
-        .map(|split| split.from);
-    let fix = Fix::new(
-        "Return cordoned and drained nodes to service. If none has space, enlarge a volume or add a node.",
-        "facteur layout plan",
+    let waiting = splits.filter(|split| split.hold == Some(Hold::NoSpace));
+    let waiting = format_groups(&Vec::from_iter(waiting.map(|split| split.from)))?;
+    let text = format!(
+        "{waiting}: the split waits for room, because {}",
+        state.describe_hold(Hold::NoSpace)
     );
-    problem(
-        stuck.collect(),
-        "too large, and too few nodes are active, respond and have the disk space for a split",
-        fix,
-    )
+    Some(Problem::new(Check::Disks, &text, room_for_splits(state)))
 }
 
 /// Returns the groups that exceed the recommended limit, or all that one node should lead. A single node moves no replicas.

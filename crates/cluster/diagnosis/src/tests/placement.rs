@@ -12,6 +12,11 @@ type Change = fn(&mut ClusterState);
 
 /// Returns the commands that the doctor prints for one group of 90 GiB, on three of four nodes with these capacities in GiB.
 fn advice(capacities: [u64; 4], change: Change) -> Vec<String> {
+    let problems = problems(capacities, change).into_iter();
+    problems.map(|problem| problem.fix.command).collect()
+}
+
+fn problems(capacities: [u64; 4], change: Change) -> Vec<Problem> {
     let diagnosis = after(|state, processes| {
         let mut node = state.topology.nodes[&NodeId(3)].clone();
         node.name = "node-4".to_owned();
@@ -39,11 +44,7 @@ fn advice(capacities: [u64; 4], change: Change) -> Vec<String> {
         }
         change(state);
     });
-    diagnosis
-        .problems
-        .into_iter()
-        .map(|problem| problem.fix.command)
-        .collect()
+    diagnosis.problems
 }
 
 /// Makes the first node the controller, and returns its report.
@@ -66,6 +67,7 @@ fn set_limit(state: &mut ClusterState, rebalances: bool) {
         slot_count: 16_384,
         slots,
         awaits_backup: false,
+        grown_bytes: 0,
     }];
     report.rebalances = rebalances;
     for report in state
@@ -146,4 +148,35 @@ fn large_group_is_a_problem_unless_it_will_split() {
         ["facteur layout apply"]
     );
     assert_eq!(advice([400; 4], |state| set_limit(state, true)), [""; 0]);
+}
+
+#[test]
+fn split_that_waits_for_room_names_the_garbage_before_a_purchase() {
+    let purchase = problems([105, 105, 105, 400], |state| set_limit(state, true));
+    let garbage = problems([400; 4], |state| {
+        set_limit(state, true);
+        for report in state.reports.values_mut() {
+            report.spare_bytes = Some(50 * GIB);
+        }
+    });
+    for (found, advice) in [(purchase, "add a node"), (garbage, " on node-1")] {
+        let [problem] = &found[..] else {
+            panic!("{found:?}")
+        };
+        assert!(format!("{problem:?}").contains("waits for room"), "{problem:?}");
+        assert!(problem.fix.advice.contains(advice), "{problem:?}");
+    }
+}
+
+#[test]
+fn pause_is_a_problem_after_a_day() {
+    fn pause(state: &mut ClusterState, hours: u64) {
+        state.topology.layout.is_paused = true;
+        third(state).layout.as_mut().expect("a report").paused = Duration::from_hours(hours);
+    }
+    assert_eq!(advice([400; 4], |state| pause(state, 23)), [""; 0]);
+    assert_eq!(
+        advice([400; 4], |state| pause(state, 25)),
+        ["facteur layout resume"]
+    );
 }

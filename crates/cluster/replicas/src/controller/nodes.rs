@@ -1,6 +1,6 @@
 //! Tracks which nodes are reachable, and their disk space.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ pub(super) struct LivenessTracker {
     last_seen: BTreeMap<NodeId, Instant>,
     /// The time and result of the last probe.
     last: Option<(Instant, NodeLiveness)>,
+    /// The nodes that each probe asks to compact.
+    pub(super) short_of_room: BTreeSet<NodeId>,
 }
 
 impl LivenessTracker {
@@ -39,10 +41,15 @@ impl LivenessTracker {
             return observed.clone();
         }
         let nodes: Vec<NodeId> = topology.nodes.keys().copied().collect();
+        let short_of_room = &self.short_of_room;
         let asked = nodes.into_iter().map(|node| async move {
             (
                 node,
-                tokio::time::timeout(PROBE_TIMEOUT, probe(replicas, node)).await,
+                tokio::time::timeout(
+                    PROBE_TIMEOUT,
+                    probe(replicas, node, short_of_room.contains(&node)),
+                )
+                .await,
             )
         });
         let mut observed = NodeLiveness::default();
@@ -71,10 +78,10 @@ impl LivenessTracker {
 }
 
 /// Returns the disk space of a node that is up, or `None` if its version does not report it.
-async fn probe(replicas: &Replicas, node: NodeId) -> Result<Option<DiskView>, StoreError> {
+async fn probe(replicas: &Replicas, node: NodeId, needs_room: bool) -> Result<Option<DiskView>, StoreError> {
     let control = replicas.control_of(node);
     let control = control.ok_or(StoreError::unavailable("the node has no address"))?;
-    match control.disk_space().await {
+    match control.disk_space(needs_room).await {
         Err(StoreError::Internal(_)) => {}
         Err(error) => return Err(error),
         Ok(disk) => return Ok(Some(disk)),

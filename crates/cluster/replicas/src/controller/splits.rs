@@ -7,10 +7,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster_state::{ClusterState, Counting};
 use jobs::{Job, Round};
+use mailstore::slots::SlotSet;
 use mailstore::{GroupId, StoreError};
 use rpc::ClusterAdmin;
 use tokio::time::Instant;
-use topology::{Command, Hold, LayoutStep, NodeLiveness, SplitPlanner, Topology};
+use topology::{Command, Hold, LayoutStep, NodeLiveness, SplitPlanner, Topology, nodes_to_compact};
 
 use super::submit::{Objection, Submitted, unchanged};
 use super::{Controller, FastRounds};
@@ -27,6 +28,8 @@ pub(super) struct Splits {
     fast_rounds: FastRounds,
     /// By the group that is being split.
     waits: WaitReasons,
+    /// The stuck slots that have been logged.
+    stuck: SlotSet,
 }
 
 /// Takes the steps of splits. The job shares it with balancing, which lets due steps go first.
@@ -56,8 +59,13 @@ impl Job for Splits {
         };
         let mut splitter = controller.splitter.lock().await;
         let current = splitter.advance(controller, known, &observed).await;
+        controller.request_room(&current, &observed).await;
         let mut reasons = controller.holds_on_splits(&current, &observed);
         let mut failures = GroupFailures::default();
+        for to in current.dead_targets(&observed, controller.options.node_gone_after) {
+            failures.note(to, controller.retire_target(&current, to).await);
+        }
+        log_stuck_slots(&mut self.stuck, &current.layout.stuck);
         // A step that is still due waits for its next attempt, so the outcome of its last one stands.
         for step in controller.split_steps(&current, &observed) {
             let Some(from) = source_of(&current, &step) else {
@@ -90,6 +98,7 @@ impl Splits {
             controller: Arc::clone(controller),
             fast_rounds: FastRounds::of(controller),
             waits: WaitReasons::of("split"),
+            stuck: SlotSet::default(),
         }
     }
 }
@@ -192,6 +201,22 @@ impl Controller {
             .then(|| (SplitPlanner::new(topology, observed), bytes_max))
     }
 
+    /// Has the next probes start the thorough compaction where an optional copy waits for it.
+    async fn request_room(&self, topology: &Topology, observed: &NodeLiveness) {
+        let bytes_max = self
+            .split_planner(topology, observed)
+            .map_or(0, |(_, bytes_max)| bytes_max);
+        let nodes = nodes_to_compact(topology, observed, &self.limits(), bytes_max);
+        let short_of_room = &mut self.liveness.lock().await.short_of_room;
+        for node in nodes.difference(short_of_room) {
+            tracing::info!(
+                node = node.0,
+                "compacting a node thoroughly, because a split or a move waits for room there"
+            );
+        }
+        *short_of_room = nodes;
+    }
+
     fn split_steps(&self, topology: &Topology, observed: &NodeLiveness) -> Vec<Command> {
         self.split_planner(topology, observed)
             .map(|(planner, bytes_max)| planner.plan(bytes_max))
@@ -263,6 +288,16 @@ fn target_of(command: &Command) -> Option<GroupId> {
         Command::Layout(LayoutStep::EndSplit(to)) | Command::BeginSlotMove { to, .. } => Some(*to),
         _ => None,
     }
+}
+
+fn log_stuck_slots(logged: &mut SlotSet, stuck: &SlotSet) {
+    for slot in stuck.iter().filter(|slot| !logged.contains(*slot)) {
+        tracing::warn!(
+            slot = slot.0,
+            "a slot has failed to move three times; splits leave it alone"
+        );
+    }
+    logged.clone_from(stuck);
 }
 
 fn log_step(command: &Command) {

@@ -185,8 +185,11 @@ impl GroupControl for Replicas {
         Ok(self.inner.settings.own())
     }
 
-    async fn disk_space(&self) -> Result<DiskView, StoreError> {
+    async fn disk_space(&self, needs_room: bool) -> Result<DiskView, StoreError> {
         let content = &self.inner.content;
+        if needs_room {
+            content.request_room();
+        }
         let groups = self.inner.groups.all().into_iter().map(|group| group.id());
         Ok(DiskView {
             groups: groups.map(|id| (id, content.size_of_group(id))).collect(),

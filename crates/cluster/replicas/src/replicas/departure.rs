@@ -80,6 +80,15 @@ impl Replicas {
                 "it has diverged, and is kept for salvage",
             ));
         }
+        // It never had a slot, and has no leader to ask.
+        if self
+            .inner
+            .known
+            .get()
+            .is_some_and(|known| known.layout.retired.contains(&id))
+        {
+            return Ok(());
+        }
         let group = self.any_group(id)?;
         let own = group.status();
         let mut members = own.members;

@@ -46,7 +46,10 @@ impl Replicas {
             | Command::TakeOver(_)
             | Command::ChangeStandbys(..)
             | Command::Layout(
-                LayoutStep::PreferLeader(..) | LayoutStep::BeginSplit(_) | LayoutStep::EndSplit(_),
+                LayoutStep::PreferLeader(..)
+                | LayoutStep::BeginSplit(_)
+                | LayoutStep::EndSplit(_)
+                | LayoutStep::RetireTarget(_),
             )
             | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)

@@ -94,6 +94,10 @@ impl Replication for Replicas {
         self.inner.formats.level()
     }
 
+    fn departures(&self) -> tokio::sync::watch::Receiver<crate::Departures> {
+        self.slot_work().departures()
+    }
+
     fn known_feature_level(&self) -> Option<FeatureLevel> {
         let known = self.topology_cache().get();
         let written = Some(self.inner.formats.level()).filter(|level| *level > FeatureLevel::default());

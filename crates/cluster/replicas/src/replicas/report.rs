@@ -135,7 +135,7 @@ impl Reporter {
             .buffered(CONCURRENT_REQUESTS_MAX)
             .filter_map(futures::future::ready);
         let views: Vec<(GroupId, GroupView)> = answered.collect().await;
-        let disk = within(control.disk_space()).await.ok();
+        let disk = within(control.disk_space(false)).await.ok();
         let spare_bytes = disk.as_ref().map(|disk| disk.spare_bytes);
         let replicas = views.iter().map(|(group, view)| replica_report(*group, view));
         NodeReport {

@@ -24,6 +24,9 @@ const GROWTH_DIVISOR: u64 = 16;
 /// By default, a sweep removes an unreferenced body within this time. What remains of an estimate then is its error.
 const DEPARTURE_TIME_MAX: Duration = Duration::from_hours(48);
 
+/// A split that has moved no slot for this long does not hold up balancing.
+const STALL_TIME: Duration = Duration::from_mins(30);
+
 /// What this node knows of its groups' sizes. After a restart, departed bodies count as mail until they are swept.
 #[derive(Default)]
 pub(super) struct UsageState {
@@ -35,6 +38,7 @@ pub(super) struct UsageState {
     saved_upto: BTreeMap<GroupId, u64>,
     /// Since when each split has had this number of slots left. Every node follows it, so that a new controller does not start at zero.
     split_progress: BTreeMap<(GroupId, usize), Instant>,
+    paused_since: Option<Instant>,
 }
 
 /// Follows the bodies of a replica through slot moves.
@@ -197,13 +201,26 @@ impl Replicas {
                 slot_count: u32::try_from(measured.slot_count).unwrap_or(u32::MAX),
                 slots: slots.collect(),
                 awaits_backup: backup.is_configured && state.saved_upto.get(id) < Some(&measured.last_index),
+                grown_bytes: state
+                    .bodies
+                    .get(id)
+                    .map_or(0, |bodies| bodies.bytes.saturating_sub(measured.body_bytes)),
             }
         });
         let departed = state
             .bodies
             .iter()
             .map(|(id, bodies)| (*id, bodies.departed_bytes));
+        let stalled = state
+            .split_progress
+            .iter()
+            .filter(|(_, since)| since.elapsed() >= STALL_TIME);
         LayoutReport {
+            stalled_splits: stalled.map(|((to, _), _)| *to).collect(),
+            paused: state
+                .paused_since
+                .map(|since| since.elapsed())
+                .unwrap_or_default(),
             body_bytes,
             live_bytes,
             capacity_bytes,
@@ -223,7 +240,10 @@ impl Replicas {
             .iter()
             .filter(|_| !topology.layout.is_paused);
         let steps = splits.map(|(to, split)| (*to, topology.slots_left(split).count()));
-        let progress = &mut self.inner.usage.lock().split_progress;
+        let mut state = self.inner.usage.lock();
+        let paused_since = state.paused_since.unwrap_or_else(Instant::now);
+        state.paused_since = topology.layout.is_paused.then_some(paused_since);
+        let progress = &mut state.split_progress;
         let since = |step| (step, progress.get(&step).copied().unwrap_or_else(Instant::now));
         *progress = steps.map(since).collect();
     }

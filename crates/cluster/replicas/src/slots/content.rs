@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus::{Group, MailMachine, ReplicaId};
+use consensus::{Follower, Group, MailMachine, ReplicaId, mail_subject};
 use futures::{StreamExt, stream};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, StoreError};
+use mailstore_engine::read;
 use rpc::{ContentProgress, FetchPurpose, SlotMove};
 use tokio::time::Instant;
 
@@ -93,7 +94,11 @@ impl Replicas {
             if seen.is_empty() {
                 self.announce_arrival(slots.to).await?;
             }
-            let named = self.blobs_referenced_by(group, account).await?;
+            let follower = Follower {
+                id: slots.moving.0,
+                since: scan.accounts.get(&account).copied(),
+            };
+            let (index, named) = self.blobs_of_changes(group, account, follower).await?;
             missing.extend(self.missing_among(slots.to, named).await?);
             seen.push((account, index));
         }
@@ -109,6 +114,26 @@ impl Replicas {
         scan.accounts.extend(seen);
         scan.missing.extend(missing);
         Ok(all)
+    }
+
+    /// Returns at least the blobs that an account has come to reference since the follower's last scan, and the account's index now.
+    async fn blobs_of_changes(
+        &self,
+        group: &Group<MailMachine>,
+        account: AccountId,
+        follower: Follower,
+    ) -> Result<(u64, Vec<BlobId>), StoreError> {
+        let subject = mail_subject(&Subject::Account(account));
+        let found = group.read_changes(subject, follower, |index, rows, changed| {
+            let mut found = Vec::new();
+            let visit = &mut |blob| found.push(blob);
+            match changed {
+                Some(keys) => read::local_blobs_of_changes(rows, keys, visit),
+                None => read::local_blobs(rows, visit),
+            }
+            .map(|()| (index.unwrap_or(0), found))
+        });
+        Ok(found.await.map_err(|error| self.store_error(&error))??)
     }
 
     async fn fetch_missing_of(

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use consensus::{Group, MailMachine, Subject as SubjectName, mail_subject, subject_of};
+use consensus::{Follower, Group, MailMachine, Subject as SubjectName, mail_subject, subject_of};
 use mailstore::command::{Command, Entry, Subject};
-use mailstore::slots::{RowsCommand, SlotCommand, SlotSet};
+use mailstore::slots::{MoveId, RowsCommand, SlotCommand, SlotSet, SlotStep};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, Reply, StoreError, TableError};
 use mailstore_engine::read;
@@ -62,6 +62,8 @@ impl Replicas {
         T: Send + 'static,
         Q: Fn(&dyn ReadRows) -> Result<T, TableError> + Send + 'static,
     {
+        // Each pass of a move lists the subjects, even if none has changed.
+        group.keep_changes();
         let wanted = move |name: &SubjectName| slot_of(name).is_some_and(|slot| slots.contains(slot));
         let found = group.subjects_where(wanted, move |rows| query(rows)).await;
         let found = found.map_err(|error| self.store_error(&error))?;
@@ -94,13 +96,19 @@ fn slot_of(name: &SubjectName) -> Option<mailstore::Slot> {
 impl SlotControl for Replicas {
     async fn take_slot_step(&self, group: GroupId, command: SlotCommand) -> Result<(), StoreError> {
         let group = self.group(group)?;
+        let ends_copy = !matches!(command.step, SlotStep::Accept { .. } | SlotStep::Freeze { .. });
         self.commit(&group, Subject::Header, Command::Slots(command))
-            .await
-            .map(drop)
+            .await?;
+        if ends_copy {
+            group.forget_changes();
+            self.slot_work().end_copy(group.id());
+        }
+        Ok(())
     }
 
     async fn slot_subjects(&self, group: GroupId, slots: SlotSet) -> Result<Vec<SlotSubject>, StoreError> {
         let group = self.leading(group).await?;
+        self.slot_work().note_departure(group.id(), &slots);
         let found = self.subjects_in(&group, slots, |rows| read::exists(rows)).await?;
         let there = found.into_iter().filter(|(_, _, exists)| *exists);
         Ok(there
@@ -113,16 +121,26 @@ impl SlotControl for Replicas {
         group: GroupId,
         subject: Subject,
         after: Option<Bytes>,
+        moving: Option<MoveId>,
+        since: Option<u64>,
     ) -> Result<SubjectRows, StoreError> {
         let group = self.leading(group).await?;
-        let chunk = group
-            .subject_chunk(mail_subject(&subject), after, RESPONSE_BYTES_MAX)
-            .await;
+        let subject = mail_subject(&subject);
+        let chunk = match moving {
+            Some(MoveId(id)) => {
+                group
+                    .changed_chunk(subject, Follower { id, since }, after, RESPONSE_BYTES_MAX)
+                    .await
+            }
+            None => group.subject_chunk(subject, after, RESPONSE_BYTES_MAX).await,
+        };
         let chunk = chunk.map_err(|error| self.store_error(&error))?;
         Ok(SubjectRows {
             index: chunk.index,
             rows: chunk.rows,
             is_last: chunk.is_last,
+            amends: chunk.amends,
+            removed: chunk.removed,
         })
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use consensus::NodeId;
 use mailstore::command::Subject;
+use mailstore::slots::SlotCommand;
 use mailstore::{GroupId, StoreError};
 use mailstore_engine::rows::{MemoryRows, Rows};
 use rpc::{GroupControl, SlotControl};
@@ -68,6 +69,21 @@ impl Replicas {
         }
     }
 
+    /// Commits a step of a move at a group's leader.
+    ///
+    /// # Errors
+    /// A rejection, or when no leader responds.
+    pub(crate) async fn commit_slot_step(
+        &self,
+        group: GroupId,
+        command: &SlotCommand,
+    ) -> Result<(), StoreError> {
+        self.at_slot_leader(group, |leader| async move {
+            leader.take_slot_step(group, command.clone()).await
+        })
+        .await
+    }
+
     /// Returns a consistent copy of a subject's rows from its group's leader.
     ///
     /// # Errors
@@ -81,7 +97,9 @@ impl Replicas {
         loop {
             let (subject, from) = (&subject, &after);
             let chunk = self.at_slot_leader(group, |leader| async move {
-                leader.subject_rows(group, subject.clone(), from.clone()).await
+                leader
+                    .subject_rows(group, subject.clone(), from.clone(), None, None)
+                    .await
             });
             let chunk = chunk.await?;
             if after.is_some() && chunk.index != index {

@@ -1,6 +1,6 @@
 //! The slot move protocol.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,15 +14,21 @@ use mailstore::slots::{MoveId, SlotCommand, SlotState, SlotStep};
 use mailstore::{GroupId, StoreError, Takeover};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, Rows};
+use parking_lot::Mutex;
 use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
-use topology::MoveOutcome;
+use topology::{FeatureLevel, MoveOutcome};
 
+use crate::Replication;
 use crate::replicas::{Replicas, voters_of};
 use crate::rounds::{GroupFailures, WaitReasons, awaited_replica};
 
 /// The source is frozen after a pass that copied at most this many subjects.
 const LAST_PASS_SUBJECTS: u64 = 32;
+/// It is also frozen after this many complete passes that have copied more: they are not getting any shorter.
+const BUSY_PASSES_MAX: u32 = 10;
+/// A move is aborted after failing for this long for a cause that is no outage, such as rows that cannot be read.
+const FAILURE_TIME_MAX: Duration = Duration::from_mins(1);
 /// How long the source may stay frozen before the move is aborted: long enough for a leader election in each group
 /// involved, and far below client timeouts.
 const FREEZE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -100,6 +106,14 @@ pub struct SlotMover<L> {
     ledger: L,
     /// By the source of each move.
     waits: WaitReasons,
+    attempts: Mutex<BTreeMap<MoveId, Attempt>>,
+}
+
+/// How a move's passes have gone under this mover.
+#[derive(Default)]
+struct Attempt {
+    busy_passes: u32,
+    failing_since: Option<Instant>,
 }
 
 impl<L: SlotLedger> SlotMover<L> {
@@ -110,6 +124,7 @@ impl<L: SlotLedger> SlotMover<L> {
             replicas,
             ledger,
             waits: WaitReasons::of("slot move"),
+            attempts: Mutex::default(),
         }
     }
 
@@ -122,6 +137,9 @@ impl<L: SlotLedger> SlotMover<L> {
             let moves = runnable_moves(self.ledger.moves().await?);
             self.waits
                 .retain(|from| moves.iter().any(|recorded| recorded.slots.from == from));
+            self.attempts
+                .lock()
+                .retain(|moving, _| moves.iter().any(|recorded| recorded.slots.moving == *moving));
             let steps = stream::iter(moves).map(|recorded| async move {
                 let error = self.step(&recorded).await.err()?;
                 self.waits.set(recorded.slots.from, &error.to_string());
@@ -162,8 +180,14 @@ impl<L: SlotLedger> SlotMover<L> {
     /// Runs a copy pass, and cuts over when little is left.
     async fn copy(&self, slots: &SlotMove) -> Result<(), StoreError> {
         // If a previous mover left the source frozen, clients are blocked, so go straight to the cutover.
-        if !self.is_frozen(slots).await? && !self.copy_ahead(slots).await? {
-            return Ok(());
+        if !self.is_frozen(slots).await? {
+            let is_ready = self.copy_ahead(slots).await;
+            match (self.is_hopeless(slots, is_ready.as_ref().err()), is_ready) {
+                (true, Err(error)) => return self.abort(slots, &error).await,
+                (_, Err(error)) => return Err(error),
+                (_, Ok(false)) => return Ok(()),
+                (_, Ok(true)) => {}
+            }
         }
         let frozen = Instant::now();
         let cut_over = tokio::time::timeout(FREEZE_TIME_MAX, self.cut_over(slots));
@@ -183,20 +207,41 @@ impl<L: SlotLedger> SlotMover<L> {
                 );
                 self.close(slots, slots.from).await
             }
-            Err(error) => {
-                // The ledger decides between commit and abort. If a commit won the race, this abort fails and the next
-                // round follows that decision.
-                self.ledger.abort(slots.moving).await?;
-                tracing::warn!(moving = slots.moving.0, %error, "slot move aborted");
-                self.undo(slots).await
-            }
+            Err(error) => self.abort(slots, &error).await,
         }
+    }
+
+    /// The ledger decides between commit and abort. If a commit won the race, this fails, and the next round follows that decision.
+    async fn abort(&self, slots: &SlotMove, error: &StoreError) -> Result<(), StoreError> {
+        self.ledger.abort(slots.moving).await?;
+        tracing::warn!(moving = slots.moving.0, %error, "slot move aborted");
+        self.undo(slots).await
+    }
+
+    /// Records the error of a pass, if any, and returns whether the move has failed in that way for too long.
+    fn is_hopeless(&self, slots: &SlotMove, error: Option<&StoreError>) -> bool {
+        let is_lasting = matches!(error, Some(StoreError::Rejected(_) | StoreError::Internal(_)));
+        let mut attempts = self.attempts.lock();
+        let since = &mut attempts.entry(slots.moving).or_default().failing_since;
+        *since = is_lasting.then(|| since.unwrap_or_else(Instant::now));
+        since.is_some_and(|since| since.elapsed() >= FAILURE_TIME_MAX)
+    }
+
+    /// Records a complete pass that has copied much, and returns whether another may be shorter.
+    fn may_settle(&self, slots: &SlotMove) -> bool {
+        let mut attempts = self.attempts.lock();
+        let passes = &mut attempts.entry(slots.moving).or_default().busy_passes;
+        *passes = passes.saturating_add(1);
+        // Before, the last pass would copy whole accounts.
+        *passes < BUSY_PASSES_MAX || self.replicas.feature_level() < FeatureLevel::UNATTENDED_SPLITS
     }
 
     /// Returns whether this move has frozen the source.
     async fn is_frozen(&self, slots: &SlotMove) -> Result<bool, StoreError> {
         let header = self.replicas.at_slot_leader(slots.from, |source| async move {
-            source.subject_rows(slots.from, Subject::Header, None).await
+            source
+                .subject_rows(slots.from, Subject::Header, None, None, None)
+                .await
         });
         let mut rows = MemoryRows::new();
         for (key, value) in header.await?.rows {
@@ -226,7 +271,7 @@ impl<L: SlotLedger> SlotMover<L> {
         }
         let reason = if !complete {
             "no quorum of the target has all bodies yet"
-        } else if copied.copied > LAST_PASS_SUBJECTS {
+        } else if copied.copied > LAST_PASS_SUBJECTS && self.may_settle(slots) {
             "too many of its accounts have changed during the last pass"
         } else if !self
             .replicas
@@ -344,12 +389,7 @@ impl<L: SlotLedger> SlotMover<L> {
             slots: slots.slots.clone(),
             step,
         };
-        let command = &command;
-        self.replicas
-            .at_slot_leader(group, |leader| async move {
-                leader.take_slot_step(group, command.clone()).await
-            })
-            .await
+        self.replicas.commit_slot_step(group, &command).await
     }
 
     async fn copy_once(&self, slots: &SlotMove, source: Source) -> Result<rpc::CopyProgress, StoreError> {

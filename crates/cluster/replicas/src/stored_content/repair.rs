@@ -172,6 +172,11 @@ impl StoredContent {
         self.inner.store.group_len(store_group(group))
     }
 
+    /// See [`blobstore::BlobStore::request_room`].
+    pub(crate) fn request_room(&self) {
+        self.inner.store.request_room();
+    }
+
     /// Returns the free bytes above the reserve of the bodies' file system.
     pub(crate) fn spare_bytes(&self) -> u64 {
         self.space().spare_bytes()

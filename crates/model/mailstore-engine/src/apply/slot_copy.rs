@@ -51,14 +51,27 @@ fn install(
     if piece.piece != 0 && !follows {
         return Ok(Err(Rejection::SlotStep));
     }
+    if let Some(amends) = &piece.amends {
+        let is_base = |base: InstallProgress| {
+            (base.move_id, base.source_index, base.complete) == (piece.move_id, amends.base, true)
+        };
+        if !(follows || arrived.is_some_and(is_base)) || !amends.removed.iter().all(|key| key::is_copied(key))
+        {
+            return Ok(Err(Rejection::SlotStep));
+        }
+    }
     let Some(values) = values(rows, index, piece)? else {
         return Ok(Err(Rejection::SlotStep));
     };
-    if piece.piece == 0 {
+    let replaces = piece.piece == 0 && piece.amends.is_none();
+    if replaces {
         let all = key::everything();
         rows.delete_range(&all.start, &all.end)?;
     }
-    let is_empty = piece.piece == 0 && piece.last && values.is_empty();
+    for key in piece.amends.iter().flat_map(|amends| &amends.removed) {
+        rows.delete(key.to_vec());
+    }
+    let is_empty = replaces && piece.last && values.is_empty();
     for (key, value) in values {
         rows.put(key, value);
     }

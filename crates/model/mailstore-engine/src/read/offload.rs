@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+
 use super::ReadError;
 use super::account::{counters, profile_and_counters};
 use super::blobs::live_blobs;
@@ -9,7 +11,7 @@ use super::changes::scan;
 use super::expiry::first_messages;
 use crate::layout::row::MailboxRow;
 use crate::layout::{key, offload};
-use crate::rows::ReadRows;
+use crate::rows::{ReadRows, RowsError};
 use mailstore::account::AccountState;
 use mailstore::ids::{BlobId, MailboxId};
 use mailstore::limits::EXPUNGED_RETENTION;
@@ -66,6 +68,68 @@ pub fn local_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result
             visit(blob);
         }
     })
+}
+
+/// Like [`local_blobs`], but may leave out those that it would also have found before the rows with these keys changed.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn local_blobs_of_changes(
+    rows: &dyn ReadRows,
+    changed: &[Bytes],
+    visit: &mut dyn FnMut(BlobId),
+) -> Result<(), ReadError> {
+    // These rows decide whether the messages in others count.
+    let has_changed = |kind: &key::KeyRange| {
+        changed
+            .iter()
+            .any(|key| *kind.start <= **key && **key < *kind.end)
+    };
+    if has_changed(&key::all_packs()) || has_changed(&key::virtual_mailboxes()) {
+        return local_blobs(rows, visit);
+    }
+    let mut found = Vec::new();
+    live_blobs(&ChangedMessages { rows, changed }, &mut |blob| found.push(blob))?;
+    if !found.is_empty() {
+        let packed = packed_bodies(rows, &mut |_| {})?;
+        found.retain(|blob| !packed.contains(&BodyName::of(*blob)));
+    }
+    found.into_iter().for_each(visit);
+    Ok(())
+}
+
+/// Rows of which the records of messages are left out, unless they have changed.
+struct ChangedMessages<'a> {
+    rows: &'a dyn ReadRows,
+    /// Ascending.
+    changed: &'a [Bytes],
+}
+
+impl ReadRows for ChangedMessages<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        self.rows.get(key)
+    }
+
+    fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<(), RowsError> {
+        if start != key::all_fixed().start && start != key::all_expunged().start {
+            return self.rows.scan(start, end, visit);
+        }
+        for key in self
+            .changed
+            .iter()
+            .filter(|key| start <= &key[..] && &key[..] < end)
+        {
+            if self.rows.get(key)?.is_some_and(|value| !visit(key, &value)) {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the bodies of the packs that became live after a time, as far as the account references them.

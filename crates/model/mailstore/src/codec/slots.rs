@@ -4,7 +4,7 @@ use super::proto;
 use super::table::messages;
 use crate::error::DecodeError;
 use crate::ids::{GroupId, Slot};
-use crate::slots::{CopiedRow, InstallRows, MoveId, SlotCommand, SlotSet, SlotStep};
+use crate::slots::{Amendment, CopiedRow, InstallRows, MoveId, SlotCommand, SlotSet, SlotStep};
 
 impl From<&SlotSet> for proto::SlotSet {
     fn from(slots: &SlotSet) -> Self {
@@ -72,7 +72,24 @@ impl TryFrom<proto::SlotCommand> for SlotCommand {
     }
 }
 
+impl From<&Amendment> for proto::Amendment {
+    fn from(amendment: &Amendment) -> Self {
+        Self {
+            base: amendment.base,
+            removed: amendment.removed.clone(),
+        }
+    }
+}
+
+impl TryFrom<proto::Amendment> for Amendment {
+    type Error = DecodeError;
+
+    fn try_from(proto::Amendment { base, removed }: proto::Amendment) -> Result<Self, DecodeError> {
+        Ok(Self { base, removed })
+    }
+}
+
 messages! {
-    InstallRows => InstallRows { move_id => moving, copy, source_index, piece, last, rows as Repeated };
+    InstallRows => InstallRows { move_id => moving, copy, source_index, piece, last, rows as Repeated, amends as Optional };
     CopiedRow => CopiedRow { key, value, append };
 }

@@ -451,6 +451,7 @@ fn slot_move_entries_match_golden_bytes() {
         source_index: 3,
         piece: 4,
         last: true,
+        amends: None,
         rows: vec![CopiedRow {
             key: Bytes::from_static(b"k"),
             value: Bytes::from_static(b"v"),

@@ -6,6 +6,7 @@ use mailstore::ids::{NodeId, ReplicaId};
 use super::proto::layout_step::Kind;
 use super::{DecodeError, numbers, proto, slots};
 use crate::layout::{LayoutState, LayoutStep};
+use crate::split_setbacks::Setback;
 use crate::splits::{NewSplit, Split};
 
 /// Returns `None` for the state of earlier feature levels, whose encoding must not change.
@@ -17,10 +18,18 @@ pub(super) fn write(state: &LayoutState) -> Option<proto::LayoutState> {
             group: group.0,
             replica: replica.0,
         });
+    let setbacks = state.setbacks.iter().map(|(to, setback)| proto::Setback {
+        to: to.0,
+        suspects: numbers(&setback.suspects),
+        tries: setback.tries,
+    });
     (*state != LayoutState::default()).then(|| proto::LayoutState {
         leaders: leaders.collect(),
         pinned: state.pinned.iter().map(|group| group.0).collect(),
         is_paused: state.is_paused,
+        setbacks: setbacks.collect(),
+        stuck_slots: numbers(&state.stuck),
+        retired_groups: state.retired.iter().map(|group| group.0).collect(),
         splits: state
             .splits
             .iter()
@@ -38,6 +47,9 @@ pub(super) fn read(wire: &proto::LayoutState) -> Result<LayoutState, DecodeError
         leaders: leaders.collect(),
         pinned: wire.pinned.iter().copied().map(GroupId).collect(),
         is_paused: wire.is_paused,
+        setbacks: wire.setbacks.iter().map(read_setback).collect::<Result<_, _>>()?,
+        stuck: slots(&wire.stuck_slots)?,
+        retired: wire.retired_groups.iter().copied().map(GroupId).collect(),
         splits: wire.splits.iter().map(read_split).collect::<Result<_, _>>()?,
     })
 }
@@ -57,6 +69,7 @@ pub(super) fn write_step(step: &LayoutStep) -> proto::LayoutStep {
             nodes: new.nodes.iter().map(|node| node.0).collect(),
         }),
         LayoutStep::EndSplit(group) => Kind::EndSplit(group.0),
+        LayoutStep::RetireTarget(group) => Kind::RetireTarget(group.0),
     };
     proto::LayoutStep { kind: Some(kind) }
 }
@@ -73,6 +86,7 @@ pub(super) fn read_step(wire: proto::LayoutStep) -> Result<LayoutStep, DecodeErr
             LayoutStep::BeginSplit(NewSplit { to, nodes, split })
         }
         Kind::EndSplit(group) => LayoutStep::EndSplit(GroupId(group)),
+        Kind::RetireTarget(group) => LayoutStep::RetireTarget(GroupId(group)),
     })
 }
 
@@ -90,4 +104,12 @@ fn read_split(wire: &proto::Split) -> Result<(GroupId, Split), DecodeError> {
         slots: slots(&wire.slots)?,
     };
     Ok((GroupId(wire.to), split))
+}
+
+fn read_setback(wire: &proto::Setback) -> Result<(GroupId, Setback), DecodeError> {
+    let setback = Setback {
+        suspects: slots(&wire.suspects)?,
+        tries: wire.tries,
+    };
+    Ok((GroupId(wire.to), setback))
 }

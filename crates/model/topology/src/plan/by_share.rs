@@ -108,7 +108,9 @@ impl Planner<'_> {
         let shared = |node| self.shared(node, group, group.on(from));
         let helps = |to| match purpose {
             Purpose::Relief => shares.relieves(id, from, to),
-            Purpose::Balance => shares.balances(id, from, to),
+            Purpose::Balance => {
+                shares.balances(id, from, to) && self.space.leaves_room(to, self.space.size(id))
+            }
         };
         let useful = targets.iter().copied().filter(|to| {
             helps(*to) && group.on(*to).is_none() && self.space.fits(id, *to) && shared(*to) <= shared(from)

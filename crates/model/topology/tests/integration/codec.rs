@@ -69,6 +69,25 @@ fn split() -> topology::Split {
     }
 }
 
+fn layout() -> topology::LayoutState {
+    topology::LayoutState {
+        leaders: [(GroupId(0), ReplicaId(2))].into(),
+        pinned: [GroupId(3)].into(),
+        is_paused: true,
+        splits: [(GroupId(3), split())].into(),
+        setbacks: [(
+            GroupId(3),
+            topology::Setback {
+                suspects: split().slots,
+                tries: 2,
+            },
+        )]
+        .into(),
+        stuck: [Slot(5)].into_iter().collect(),
+        retired: [GroupId(2)].into(),
+    }
+}
+
 fn topology() -> Topology {
     let nodes = NodeState::ALL.into_iter().zip(1..).map(|(state, number)| {
         let node = Node {
@@ -115,12 +134,7 @@ fn topology() -> Topology {
         founding_level: FeatureLevel(0),
         has_domain_index: false,
         has_domain_links: false,
-        layout: topology::LayoutState {
-            leaders: [(GroupId(0), ReplicaId(2))].into(),
-            pinned: [GroupId(3)].into(),
-            is_paused: true,
-            splits: [(GroupId(3), split())].into(),
-        },
+        layout: layout(),
         takeover: Default::default(),
         is_rolled_back: false,
         backup: Default::default(),
@@ -288,6 +302,7 @@ fn layout_steps_round_trip() {
             split: split(),
         }),
         LayoutStep::EndSplit(GroupId(3)),
+        LayoutStep::RetireTarget(GroupId(3)),
     ] {
         let command = Command::Layout(step);
         assert_eq!(command.feature_level(), FeatureLevel::PLACEMENT);

@@ -51,12 +51,25 @@ fn run(seed: u64, level: FeatureLevel) -> Result<(), String> {
         model.deliver(model.mail() / 30);
         settle(&mut model)?;
     }
+    split_without_buying(&mut model)?;
     assert!(
         model.split_bytes * 10 < model.mail() * 12,
         "splits copied {} of {}",
         model.split_bytes,
         model.mail()
     );
+    Ok(())
+}
+
+/// Lowers the limit in a full cluster. The splits wait for room, and a failed node is still replaced.
+fn split_without_buying(model: &mut Model) -> Result<(), String> {
+    let copied = model.split_bytes;
+    model.group_bytes_max /= 2;
+    settle(model)?;
+    replace_a_node(model);
+    settle(model)?;
+    assert!(model.used_percents().iter().all(|percent| *percent <= 95));
+    model.split_bytes = copied;
     Ok(())
 }
 

@@ -29,7 +29,7 @@ pub struct Model {
     /// The space of each node above its reserve.
     pub disks: BTreeMap<NodeId, u64>,
     /// The space that compaction has yet to free.
-    garbage: BTreeMap<NodeId, u64>,
+    pub garbage: BTreeMap<NodeId, u64>,
     usage: BTreeMap<GroupId, GroupUsage>,
     bytes: BTreeMap<GroupId, u64>,
     /// The part of the mail that is not offloaded.
@@ -39,6 +39,8 @@ pub struct Model {
     pub group_bytes_max: u64,
     pub moves: Vec<Moved>,
     pub split_bytes: u64,
+    /// A batch with this slot is always aborted.
+    pub immovable: Option<Slot>,
 }
 
 impl Model {
@@ -103,6 +105,7 @@ impl Model {
             group_bytes_max: 0,
             moves: Vec::new(),
             split_bytes: 0,
+            immovable: None,
         };
         model.apply(Command::Bootstrap(Box::new(initial)));
         model
@@ -282,8 +285,13 @@ impl Model {
             self.apply(Command::ChangeStandbys(id, change));
             assert!(self.redundancy(id)[2] >= before, "{change:?} of {id:?}");
         }
+        let has_repairs = self
+            .topology()
+            .groups
+            .values()
+            .any(|group| group.change.is_some());
         self.finish_changes();
-        self.finish_slot_moves();
+        self.finish_slot_moves(has_repairs);
         self.topology().epoch != epoch || self.topology().changes_in_progress() > 0
     }
 
@@ -311,7 +319,15 @@ impl Model {
         }
     }
 
-    fn finish_slot_moves(&mut self) {
+    /// Returns the part of a disk that neither mail nor garbage takes.
+    pub fn free_percent(&self, node: NodeId) -> u64 {
+        let Some(size) = self.disks.get(&node) else {
+            return 100;
+        };
+        size.saturating_sub(self.used()[&node] + self.garbage.get(&node).unwrap_or(&0)) * 100 / size
+    }
+
+    fn finish_slot_moves(&mut self, has_repairs: bool) {
         for (id, moved) in self.topology().moves.clone() {
             self.assert_redundancy(moved.to, self.redundancy(moved.from));
             let source = &self.usage[&moved.from].slot_bytes;
@@ -323,7 +339,7 @@ impl Model {
             );
             let bytes: u64 = mail.iter().map(|(_, bytes)| bytes).sum();
             self.split_bytes += bytes;
-            if self.below(20) == 0 {
+            if self.below(20) == 0 || self.immovable.is_some_and(|slot| moved.slots.contains(slot)) {
                 self.apply(Command::AbandonSlotMove(id));
             } else {
                 self.apply(Command::FinishSlotMove(id));
@@ -334,6 +350,14 @@ impl Model {
                 self.usage.entry(moved.to).or_default().slot_count += moved.slots.len();
                 for (slot, bytes) in mail {
                     self.deliver_to(slot, bytes);
+                }
+                for (_, node) in self.topology().groups[&moved.from].clone().members() {
+                    *self.garbage.entry(node).or_default() += bytes / 100 * self.local_percent;
+                }
+                for (_, node) in self.topology().groups[&moved.to].clone().members() {
+                    // The planner estimates sizes, and a repair may have taken the room since.
+                    let free = self.free_percent(node);
+                    assert!(free >= 10 || has_repairs, "a batch has left {free} % of {node:?}");
                 }
             }
             self.apply(Command::CloseSlotMove(id));

@@ -1,12 +1,14 @@
 //! When groups split, and what a split waits for.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mailstore::ids::NodeId;
+use mailstore::slots::MoveId;
 use mailstore::{GroupId, Slot};
 use topology::*;
 
-use crate::model::{GB, Model};
+use crate::model::{GB, LIMITS, Model};
 
 const NEW: GroupId = GroupId(2);
 
@@ -141,6 +143,9 @@ fn batch_waits_for_whatever_would_put_its_mail_at_risk() {
             hold == Hold::Paused || !hold.is_lasting(),
             "{hold:?}"
         );
+        observed.stalled_splits.insert(NEW);
+        let holds_for_long = topology.hold_on_balancing(&observed).is_some();
+        assert_eq!(holds_for_long, hold == Hold::Paused, "{hold:?}");
     }
     assert_eq!(
         model.try_apply(Command::Layout(LayoutStep::EndSplit(NEW))),
@@ -172,4 +177,98 @@ fn split_needs_the_space_of_its_mail_however_few_its_slots() {
     let observed = model.observe();
     let planner = SplitPlanner::new(model.topology(), &observed);
     assert_eq!(planner.begin(GroupId(1), GB), Err(Hold::NoSpace));
+}
+
+/// Three nodes that are two thirds full, with nine groups above the limit.
+fn crowded() -> Model {
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 9, &[("", 1_000 * GB); 3]);
+    model.deliver(660 * GB);
+    model.group_bytes_max = 70 * GB;
+    model
+}
+
+#[test]
+fn wave_of_splits_leaves_room_for_mail_and_goes_on_after_compaction() {
+    let mut model = crowded();
+    while model.round() {}
+    let nodes = BTreeSet::from([1, 2, 3].map(NodeId));
+    for node in &nodes {
+        assert!(
+            (14..20).contains(&model.free_percent(*node)),
+            "{}",
+            model.free_percent(*node)
+        );
+    }
+    let observed = model.observe();
+    let to_compact = |observed| nodes_to_compact(model.topology(), observed, &LIMITS, model.group_bytes_max);
+    assert_eq!(to_compact(&observed), nodes);
+    let compacted = observed.without_garbage();
+    assert_eq!(to_compact(&compacted), BTreeSet::new());
+    model.settle();
+    assert!(model.topology().groups.len() > 18);
+    assert!(model.topology().layout.splits.is_empty());
+}
+
+#[test]
+fn waiting_split_reserves_nothing_against_a_repair() {
+    let mut model = oversized();
+    model.round();
+    let mut observed = model.observe();
+    let size = SpaceBudget::new(model.topology(), &observed.disks).size(GroupId(1));
+    let node = NodeId(1);
+    observed.disks.get_mut(&node).expect("a disk").spare_bytes = size + GB;
+    let space = SpaceBudget::new(model.topology(), &observed.disks);
+    assert!(space.fits(GroupId(1), node));
+    assert!(!space.leaves_room(node, size));
+    observed.disks.get_mut(&node).expect("a disk").spare_bytes = 1_360 * GB;
+    assert_eq!(next_step(model.topology(), &observed), Err(Hold::NoSpace));
+}
+
+#[test]
+fn slot_that_cannot_move_leaves_its_split_and_no_other_takes_it() {
+    let mut model = oversized();
+    let slot = Slot(35);
+    model.immovable = Some(slot);
+    model.settle();
+    let layout = &model.topology().layout;
+    assert_eq!(Vec::from_iter(layout.stuck.iter()), [slot]);
+    assert!(layout.splits.is_empty() && layout.setbacks.is_empty());
+    let owners = [30, 35, 40].map(|slot| model.topology().slots.group_of(Slot(slot)));
+    assert_eq!(owners, [NEW, GroupId(1), NEW]);
+
+    let slots = layout.stuck.clone();
+    let moving = model.apply(Command::BeginSlotMove { slots, to: NEW }).epoch;
+    model.apply(Command::FinishSlotMove(MoveId(moving.0)));
+    assert!(model.topology().layout.stuck.is_empty());
+}
+
+#[test]
+fn new_group_that_has_lost_its_quorum_is_retired_unless_it_has_a_slot() {
+    let retire = || Command::Layout(LayoutStep::RetireTarget(NEW));
+    let mut model = oversized();
+    model.round();
+    let mut observed = model.observe();
+    let batch = next_step(model.topology(), &observed).expect("a batch");
+    let moving = MoveId(model.apply(batch).epoch.0);
+    let dead =
+        |model: &Model, observed: &NodeLiveness| model.topology().dead_targets(observed, LIMITS.gone_after);
+    observed.unreachable = [(NodeId(2), LIMITS.gone_after), (NodeId(3), Duration::ZERO)].into();
+    assert_eq!(dead(&model, &observed), []);
+    observed.unreachable.insert(NodeId(3), LIMITS.gone_after);
+    assert_eq!(dead(&model, &observed), [NEW]);
+    assert_eq!(model.try_apply(retire()), Err(Rejection::Busy));
+
+    let mut committed = model.clone();
+    committed.apply(Command::FinishSlotMove(moving));
+    committed.apply(Command::CloseSlotMove(moving));
+    assert_eq!(dead(&committed, &observed), []);
+    assert_eq!(committed.try_apply(retire()), Err(Rejection::Busy));
+
+    model.apply(Command::AbandonSlotMove(moving));
+    model.apply(retire());
+    let topology = model.topology();
+    assert!(topology.moves.is_empty() && !topology.groups.contains_key(&NEW));
+    assert_eq!(topology.next_group(), Some(GroupId(3)));
+    model.settle();
+    assert_ne!(model.topology().slots.count(GroupId(3)), 0);
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use account_store::tables;
-use backup::{AccountState, Damage, GroupState, RecordedForks};
+use backup::{AccountState, Coverage, Damage, GroupState, RecordedForks};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
@@ -92,8 +92,8 @@ impl Restorer {
             unattributed.fail(damage.to_string());
         }
         let forks = self.forks_to_adopt(&mut unattributed).await?;
-        self.await_domains(&coverage.groups, &forks).await?;
-        let domains = self.saved_domains(&coverage.groups).await?;
+        self.await_domains(&coverage, &forks).await?;
+        let domains = self.saved_domains(&coverage).await?;
         let inventory = RestoreInventory {
             domains: domains.iter().map(|domain| domain.name.clone()).collect(),
             ..RestoreInventory::default()
@@ -121,7 +121,7 @@ impl Restorer {
             false => was_deferring || (!self.is_own && spread.report.lock().has_failures()),
         };
         if may_lack_accounts {
-            self.await_domains(&coverage.groups, &forks).await?;
+            self.await_domains(&coverage, &forks).await?;
         }
         outlook.begin(RestoreStage::Mail, found.missing_accounts, found.messages);
         Box::pin(self.restore_mail(spread, forks, may_lack_accounts)).await
@@ -157,9 +157,17 @@ impl Restorer {
     }
 
     /// Returns the domains that have settings.
-    async fn saved_domains(&self, groups: &[GroupId]) -> Result<Vec<Domain>, StoreError> {
+    async fn saved_domains(&self, coverage: &Coverage) -> Result<Vec<Domain>, StoreError> {
         let mut saved = Vec::new();
-        for id in groups {
+        for handover in &coverage.handovers {
+            let state = self.repository.handed_over(handover, self.at).await;
+            let domains = state
+                .and_then(|state| state.domains())
+                .map_err(store_error)?
+                .into_iter();
+            saved.extend(domains.filter(|domain| handover.slots.contains(&domain.name.id().slot())));
+        }
+        for id in &coverage.groups {
             match self.repository.group(*id).domains_at(self.at).await {
                 Ok(domains) => saved.extend(domains),
                 // Reported with the group's accounts.

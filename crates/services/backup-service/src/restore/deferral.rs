@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::StoreError;
 use mailstore::domain::DomainName;
-use mailstore::{GroupId, StoreError};
 use topology::{Awaited, BackupStep, CatchUpStep};
 
 use super::Restorer;
@@ -23,14 +23,18 @@ impl Restorer {
     /// Records the domains that these groups have in the backup, and the cluster lacks. All others are decided by the cluster's own.
     pub(super) async fn await_domains(
         &self,
-        groups: &[GroupId],
+        coverage: &backup::Coverage,
         forks: &backup::RecordedForks,
     ) -> Result<(), StoreError> {
         if !self.defers_mail() {
             return Ok(());
         }
         let mut saved = BTreeSet::new();
-        for id in groups {
+        for handover in &coverage.handovers {
+            let state = self.repository.handed_over(handover, self.at).await;
+            saved.extend(domains_of(&state.map_err(store_error)?).into_iter().flatten());
+        }
+        for id in &coverage.groups {
             match self.repository.group(*id).state_at(self.at).await {
                 // Reported with the group's accounts.
                 Err(error) if error.is_loss() => {}

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use backup::{Coverage, Damage, GroupState};
+use backup::{Coverage, Damage, GroupState, Handover};
 use futures::future::{try_join, try_join_all};
 use futures::{StreamExt, TryFutureExt};
 use mailstore::address::Address;
@@ -105,7 +105,7 @@ impl Spread<'_> {
             };
             self.visit(part, stage.into(), is_left).await?;
         }
-        Ok(())
+        self.visit_handovers(stage.into(), |_| true).await
     }
 
     pub(super) async fn create_removed_accounts(&self) -> Result<(), StoreError> {
@@ -121,6 +121,47 @@ impl Spread<'_> {
             };
             self.visit(whole, Pass::RemovedAccounts, |_, id| removed.contains(&id))
                 .await?;
+        }
+        self.visit_handovers(Pass::RemovedAccounts, |id| removed.contains(&id))
+            .await
+    }
+
+    /// Runs a pass on the selected accounts that had left one group, and that their new one had not saved yet.
+    async fn visit_handovers(
+        &self,
+        pass: Pass,
+        is_selected: impl Fn(AccountId) -> bool,
+    ) -> Result<(), StoreError> {
+        let Restorer { repository, at, .. } = self.restorer;
+        for handover in &self.coverage.handovers {
+            let states = async {
+                let then = repository.handed_over(handover, *at).await?;
+                let latest = match at {
+                    Some(_) => repository.group(handover.to).state_at(None).await?,
+                    None => None,
+                };
+                backup::Result::Ok((then, latest))
+            };
+            let (then, latest) = match states.await {
+                Ok(states) => states,
+                Err(error) if error.is_loss() => {
+                    self.report
+                        .lock()
+                        .fail(format!("group {}: {error}", handover.from.0));
+                    continue;
+                }
+                Err(error) => return Err(store_error(error)),
+            };
+            self.report.lock().note(&describe(handover));
+            let group = &SavedGroup {
+                then,
+                latest,
+                unrecorded: &[],
+                successors: &self.successors,
+                inventory: &self.inventory,
+            };
+            let is_selected = |id: AccountId| handover.slots.contains(&id.slot()) && is_selected(id);
+            self.restorer.visit_group(group, pass, is_selected).await?;
         }
         Ok(())
     }
@@ -220,4 +261,17 @@ impl Spread<'_> {
             except: excepted.filter(|id| self.has(part, id.slot())).collect(),
         }
     }
+}
+
+fn describe(handover: &Handover) -> String {
+    let Handover { from, to, .. } = handover;
+    let which = if handover.is_exact {
+        "at the move"
+    } else {
+        "at the last backup before it"
+    };
+    format!(
+        "the backup of group {} does not have the accounts that had just moved there from group {}; their state {which} is used, whose time is shown under AS OF",
+        to.0, from.0,
+    )
 }

@@ -9,7 +9,6 @@ use super::replica::{Operation, Replica, account};
 use super::{block_on, repository};
 use crate::archive::LogArchive;
 use crate::save::{Progress, Scope};
-use crate::verify::Fault;
 
 pub(super) async fn flush(archive: &mut LogArchive, replica: &Replica) {
     archive.take(replica).await.expect("taken");
@@ -49,12 +48,9 @@ fn a_moved_account_is_restorable_before_and_after_the_move() {
         target.act(id, &Operation::Append("after".to_owned(), 1));
 
         flush(&mut archives[0], &source).await;
-        let faults = Vec::from_iter(repository.verify(None, &progress).await.expect("read"));
-        let is_uncovered =
-            matches!(&faults[..], [Fault::File(damage)] if damage.detail.contains("of 1 slot that"));
-        assert!(is_uncovered, "only the source has saved the move: {faults:?}");
-        let (stale, _) = repository.account_at(id, None).await.expect("found");
-        assert!(stale.is_truncated);
+        assert_eq!(repository.verify(None, &progress).await.expect("read"), [].into());
+        let (released, _) = repository.account_at(id, None).await.expect("found");
+        assert_eq!((released.group.0, released.is_truncated), (1, false));
 
         flush(&mut archives[1], &target).await;
         assert_eq!(repository.verify(None, &progress).await.expect("read"), [].into());

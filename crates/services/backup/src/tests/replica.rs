@@ -49,6 +49,7 @@ struct State {
     /// Set for a cluster that writes no manifests.
     is_legacy: bool,
     last_group: u32,
+    retired_groups: Vec<GroupId>,
     accounts: BTreeMap<AccountId, MemoryRows>,
     bodies: HashMap<BlobId, Bytes>,
     /// Per account: the time of each change and the resulting state hash.
@@ -173,6 +174,14 @@ impl Replica {
         }))
     }
 
+    pub(super) fn retire(&self, group: GroupId) {
+        self.0
+            .lock()
+            .expect("lock is not poisoned")
+            .retired_groups
+            .push(group);
+    }
+
     /// Commits a step of moving an account's slot.
     pub(super) fn step(&self, account: AccountId, step: SlotStep) {
         let (moving, slots) = (MoveId(1), [account.slot()].into_iter().collect());
@@ -219,6 +228,7 @@ impl Replica {
             copy: 1,
             source_index: 1,
             piece: 0,
+            amends: None,
             last: true,
             rows: into_chunks(rows).concat(),
         };
@@ -401,6 +411,14 @@ impl Source for Replica {
     fn last_group(&self) -> Option<GroupId> {
         let state = self.0.lock().expect("lock is not poisoned");
         (!state.is_legacy).then_some(GroupId(state.last_group))
+    }
+
+    fn retired_groups(&self) -> Vec<GroupId> {
+        self.0
+            .lock()
+            .expect("lock is not poisoned")
+            .retired_groups
+            .clone()
     }
 
     fn now(&self) -> Timestamp {

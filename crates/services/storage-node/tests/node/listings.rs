@@ -7,8 +7,9 @@ use simulation::{World, WorldOptions};
 use topology::Command;
 
 use crate::cluster_fixture::ClusterFixture;
+use crate::domains::domain;
 use crate::slots_fixture::until;
-use crate::support::PASSWORD;
+use crate::support::{PASSWORD, address, by_address};
 
 async fn site() -> (ClusterFixture, Vec<AccountId>) {
     let mut world = World::new(&WorldOptions {
@@ -89,4 +90,37 @@ async fn listings_are_complete_at_each_step_of_a_move() {
         listings += 1;
     }
     assert!(listings > 1, "{listings}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn domain_that_is_removed_at_any_step_of_a_move_leaves_no_alias_behind() {
+    for delay in (0..400).step_by(50) {
+        let (fixture, accounts) = site().await;
+        let router = fixture.world.router();
+        let removed = fixture.world.add_account("user@gone.example", PASSWORD).await;
+        let alias = address("alias@gone.example");
+        let owner = mailstore::ports::AccountSelector::Id(accounts[0]);
+        router.alias_add(&owner, alias.clone()).await.expect("added");
+        removed.expect("an account");
+        router
+            .account_remove(&by_address("user@gone.example"), None)
+            .await
+            .expect("removed");
+
+        swap(&fixture, &accounts).await;
+        tokio::time::sleep(std::time::Duration::from_millis(delay)).await;
+        assert_eq!(
+            router.domain_remove(&domain("gone.example")).await,
+            Ok(()),
+            "after {delay} ms"
+        );
+        assert!(
+            router
+                .account_show(&owner)
+                .await
+                .expect("an account")
+                .aliases
+                .is_empty()
+        );
+    }
 }

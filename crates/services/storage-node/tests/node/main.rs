@@ -63,6 +63,7 @@ mod sharing_commands;
 mod sharing_fixture;
 mod sites;
 mod slot_bodies;
+mod slot_changes;
 mod slots;
 mod slots_fixture;
 mod sorting;

@@ -18,7 +18,7 @@ use crate::slots_fixture::{ACCOUNT, NODES, PAUSE, SlotFixture, account, message,
 use crate::support::{address, inbox, mail};
 
 /// Writes while a node's slot mover runs, until the move is closed.
-async fn write_while_moving(stage: &mut SlotFixture, node: u64) -> usize {
+pub(crate) async fn write_while_moving(stage: &mut SlotFixture, node: u64) -> usize {
     let (replicas, ledger) = (
         stage.replicas(node).expect("the node is running"),
         stage.ledger.clone(),

@@ -438,3 +438,45 @@ async fn changes_by_jmap_are_reported() {
         ["MessageAppend", "FlagsSet", "MessageTrash", "MessageExpunge"]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn move_repeats_no_event_that_the_receiver_has_confirmed() {
+    let mut world = World::new(&WorldOptions {
+        groups: 2,
+        has_topology: true,
+        ..WorldOptions::single(1)
+    });
+    let receiver = Arc::new(FakeReceiver::default());
+    world.notify(WebhookOptions {
+        receiver: Arc::clone(&receiver) as _,
+        includes_headers: false,
+    });
+    world.boot_all().await.expect("the node boots");
+    let slot = world
+        .add_account(DEMO, PASSWORD)
+        .await
+        .expect("an account")
+        .slot();
+    let written = Vec::new();
+    let fixture = crate::cluster_fixture::ClusterFixture { world, written };
+    fixture.at_rest().await;
+    let world = &fixture.world;
+    let run = world.with_maintenance(async {
+        for number in 1..=5 {
+            deliver(world, DEMO, number).await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let to = mailstore::GroupId(3 - fixture.topology().slots.group_of(slot).0);
+        let slots = [slot].into_iter().collect();
+        fixture
+            .impose(&topology::Command::BeginSlotMove { slots, to })
+            .await;
+        fixture.at_rest().await;
+        assert_eq!(fixture.topology().slots.group_of(slot), to);
+        deliver(world, DEMO, 6).await;
+        tokio::time::sleep(MINUTE).await;
+        let expected = Vec::from_iter((1..=6).map(|uid| format!("{DEMO} {uid}")));
+        assert_eq!(receiver.0.lock().accepted, expected);
+    });
+    run.await;
+}

@@ -11,6 +11,7 @@ mod missing_files;
 mod packed;
 mod ranges;
 mod replacing;
+mod room;
 mod slow_syncs;
 mod store;
 mod support;

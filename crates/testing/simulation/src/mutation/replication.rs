@@ -163,6 +163,10 @@ impl Replication for MutatedReplication {
         self.inner.groups()
     }
 
+    fn departures(&self) -> tokio::sync::watch::Receiver<replicas::Departures> {
+        self.inner.departures()
+    }
+
     fn jobs(&self) -> &JobHealth {
         self.inner.jobs()
     }

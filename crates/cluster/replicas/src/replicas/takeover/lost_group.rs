@@ -60,6 +60,7 @@ impl Replicas {
                 move_id: MoveId(self.takeover().0),
                 copy,
                 source_index: 0,
+                amends: None,
                 piece,
                 last: piece as usize + 1 == count,
                 rows,

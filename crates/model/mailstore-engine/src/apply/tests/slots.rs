@@ -80,6 +80,7 @@ fn piece(number: u32, last: bool, rows: &[(&'static [u8], &'static [u8])]) -> In
         piece: number,
         last,
         rows: rows.collect(),
+        amends: None,
     }
 }
 
@@ -227,6 +228,44 @@ fn chunks_are_installed_in_order_and_once() {
         target.rows.is_empty(),
         "a subject deleted at the source leaves no rows"
     );
+}
+
+#[test]
+fn amendment_changes_only_its_rows_of_the_complete_copy_that_it_names() {
+    let amend = |base, removed: &'static [u8]| {
+        let removed = vec![Bytes::from_static(removed)];
+        RowsCommand::Install(InstallRows {
+            copy: 78,
+            source_index: 12,
+            amends: Some(mailstore::slots::Amendment { base, removed }),
+            ..piece(0, true, &[(b"\x03b", b"4")])
+        })
+    };
+    let mut target = Group::new(MemoryRows::new());
+    assert_eq!(target.step(5, ACCEPT), DONE);
+    assert_eq!(target.rows_command(amend(9, b"\x03a")), REFUSED, "no copy");
+    let first = piece(0, false, &[(b"\x03a", b"1"), (b"\x03b", b"2")]);
+    assert_eq!(target.rows_command(RowsCommand::Install(first)), DONE);
+    assert_eq!(target.rows_command(amend(9, b"\x03a")), REFUSED, "incomplete");
+    let second = piece(1, true, &[(b"\x03c", b"3")]);
+    assert_eq!(target.rows_command(RowsCommand::Install(second)), DONE);
+    assert_eq!(target.rows_command(amend(8, b"\x03a")), REFUSED, "another copy");
+    assert_eq!(
+        target.rows_command(amend(9, b"\x0d")),
+        REFUSED,
+        "the progress row"
+    );
+    for _ in 0..2 {
+        assert_eq!(target.rows_command(amend(9, b"\x03a")), DONE);
+    }
+    let rows = Vec::from_iter(
+        target
+            .rows
+            .iter()
+            .filter(|(key, _)| key[0] == 3)
+            .map(|(_, value)| value.clone()),
+    );
+    assert_eq!(rows, ["4", "3"]);
 }
 
 #[test]

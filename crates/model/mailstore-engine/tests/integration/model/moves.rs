@@ -108,6 +108,7 @@ impl Pair {
                 piece: u32::try_from(number).expect("few"),
                 last: number + 1 == count,
                 rows: rows.to_vec(),
+                amends: None,
             };
             for _ in 0..=number % 2 {
                 let install = Command::Rows(RowsCommand::Install(piece.clone()));
