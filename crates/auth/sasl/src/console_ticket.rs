@@ -15,6 +15,9 @@ use crate::token::{KeyRing, TokenSigner};
 const KIND: u8 = 0xc3;
 const USER: u8 = 1;
 const STAFF: u8 = 2;
+/// The tags of optional fields, which nodes below feature level 15 refuse.
+const AUTHENTICATED: u8 = 3;
+const HASH_DIGEST: u8 = 4;
 
 /// The claims in a console ticket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +26,10 @@ pub struct ConsoleClaims {
     pub holder: TicketHolder,
     /// When the ticket expires.
     pub expires: Timestamp,
+    /// When its holder proved who they are. Without it, the login never counts as recent.
+    pub authenticated: Option<Timestamp>,
+    /// A keyed digest of the password's hash in the identity source then.
+    pub hash_digest: Option<[u8; 32]>,
 }
 
 /// The holder of a console ticket.
@@ -65,6 +72,14 @@ impl TokenSigner {
                 body.put_u64(created.0);
             }
         }
+        if let Some(authenticated) = claims.authenticated {
+            body.put_u8(AUTHENTICATED);
+            body.put_u64(authenticated.0);
+        }
+        if let Some(digest) = claims.hash_digest {
+            body.put_u8(HASH_DIGEST);
+            body.put_slice(&digest);
+        }
         self.sign(body)
     }
 }
@@ -93,7 +108,20 @@ fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
         },
         _ => return None,
     };
-    reader.is_empty().then_some(ConsoleClaims { holder, expires })
+    let mut claims = ConsoleClaims {
+        holder,
+        expires,
+        authenticated: None,
+        hash_digest: None,
+    };
+    while !reader.is_empty() {
+        match reader.u8()? {
+            AUTHENTICATED => claims.authenticated = Some(Timestamp(reader.u64()?)),
+            HASH_DIGEST => claims.hash_digest = Some(reader.array()?),
+            _ => return None,
+        }
+    }
+    Some(claims)
 }
 
 #[cfg(test)]
@@ -115,11 +143,21 @@ mod tests {
             token: [4; 32],
             created: Timestamp(5),
         };
-        for holder in [user, staff] {
-            let expires = Timestamp(100);
-            let ticket = signer.mint_console_ticket(&ConsoleClaims { holder, expires });
+        let dated = Some(Timestamp(6));
+        for (holder, authenticated, hash_digest) in [
+            (user, None, None),
+            (user, dated, Some([7; 32])),
+            (staff, dated, None),
+        ] {
+            let claims = ConsoleClaims {
+                holder,
+                expires: Timestamp(100),
+                authenticated,
+                hash_digest,
+            };
+            let ticket = signer.mint_console_ticket(&claims);
             let verify = |ticket: &[u8], now| ring.verify_console_ticket(ticket, Timestamp(now));
-            assert_eq!(verify(&ticket, 99), Ok(ConsoleClaims { holder, expires }));
+            assert_eq!(verify(&ticket, 99), Ok(claims));
             assert_eq!(verify(&ticket, 100), Err(TokenError::Expired));
             assert_eq!(ring.verify(&ticket, "", Timestamp(0)), Err(TokenError::Malformed));
             for position in 0..ticket.len() {

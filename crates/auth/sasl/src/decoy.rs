@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use mailstore::AccountId;
 use mailstore::address::Address;
 
 use crate::error::AuthError;
@@ -36,6 +37,14 @@ impl DecoyCredentials {
     /// Returns the parameters for new passwords.
     pub fn parameters(&self) -> &HashParameters {
         &self.parameters
+    }
+
+    /// Returns a digest of a user's real verifiers. It is keyed with the same secret, so its holder cannot guess the password from it.
+    pub fn digest_of(&self, account: AccountId, verifiers: &Verifiers) -> [u8; 32] {
+        // The decoys use the purposes 0 to 3.
+        const PURPOSE: u8 = 4;
+        let input = [&[PURPOSE], &account.0[..], &verifiers.encode().0[..]].concat();
+        hmac_sha256(self.secret.expose(), &input)
     }
 
     /// Returns verifiers for a name.

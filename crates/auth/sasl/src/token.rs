@@ -9,6 +9,7 @@ use bytes::{BufMut, Bytes};
 use mailstore::address::Address;
 use mailstore::backend::BackendServer;
 use mailstore::login::AppPasswordNumber;
+use mailstore::standing::{HeldLogin, Proof};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, SessionId};
 
@@ -80,6 +81,19 @@ pub struct PassthroughClaims {
 }
 
 impl SessionClaims {
+    /// Returns the login that the token stands for in its account.
+    pub fn held(&self) -> HeldLogin<'static> {
+        HeldLogin::Session(self.proof())
+    }
+
+    /// Returns the credentials that the login has proved.
+    pub fn proof(&self) -> Proof {
+        Proof {
+            credentials_version: self.credentials_version,
+            app_password: self.app_password,
+        }
+    }
+
     /// Returns claims that are valid from `issued` for [`TOKEN_LIFETIME`]. The audience is truncated to 255 bytes,
     /// which no node name reaches.
     pub fn new(account: AccountId, session: SessionId, audience: &str, issued: Timestamp) -> Self {

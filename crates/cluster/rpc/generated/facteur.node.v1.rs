@@ -3101,6 +3101,24 @@ pub struct RecordFailedLoginRequest {
     #[prost(message, optional, tag = "2")]
     pub item: ::core::option::Option<::mailstore::support::HistoryItem>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceLoginRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    /// The browser's IP address.
+    #[prost(string, tag = "2")]
+    pub client: ::prost::alloc::string::String,
+}
+/// What an identity source says about the owner of an account.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceLoginResponse {
+    #[prost(bool, tag = "1")]
+    pub is_known: bool,
+    #[prost(bool, tag = "2")]
+    pub is_refused: bool,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub hash_digest: ::core::option::Option<::prost::bytes::Bytes>,
+}
 /// The tools of a help desk, at the leader of an account's group.
 pub mod support {
     use crate::call::Method;
@@ -3139,4 +3157,9 @@ pub mod support {
         super::RecordFailedLoginRequest,
         super::RecordRefusalResponse,
     > = Method::new("/facteur.node.v1.Support/RecordFailedLogin");
+    /// Requires feature level 15.
+    pub const SOURCE_LOGIN: Method<
+        super::SourceLoginRequest,
+        super::SourceLoginResponse,
+    > = Method::new("/facteur.node.v1.Support/SourceLogin");
 }

@@ -68,8 +68,8 @@ pub use offload::{
     offload_candidates, offloaded_since, pack, pack_counters, packs,
 };
 pub use outgoing::{
-    has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count,
-    outgoing_queue, scheduled_bytes,
+    ScheduledMail, has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after,
+    outgoing_count, outgoing_queue, scheduled_mail,
 };
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub(crate) use removals::single_removals;

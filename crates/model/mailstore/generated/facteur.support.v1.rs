@@ -306,6 +306,12 @@ pub struct Inventory {
     /// When the account was last secured, in milliseconds since the epoch.
     #[prost(uint64, optional, tag = "5")]
     pub secured: ::core::option::Option<u64>,
+    /// Whether no password is stored for the account, here or elsewhere. Like the next field, it is not set in the result of securing.
+    #[prost(bool, tag = "6")]
+    pub has_no_password: bool,
+    /// The number of messages that the user has scheduled, and that have not begun to leave.
+    #[prost(uint64, tag = "7")]
+    pub scheduled_messages: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InventoryItem {

@@ -56,6 +56,7 @@ pub mod sharing;
 pub mod slots;
 pub mod small_read;
 pub mod source_key;
+pub mod standing;
 pub mod subaddress;
 pub mod support;
 pub mod target;

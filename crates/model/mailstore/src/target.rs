@@ -25,7 +25,8 @@ pub enum Binding {
     Unbound,
     /// A user of another server, or of a passthrough backend. It is bound if it gets an account here.
     Elsewhere,
-    /// Nobody yet. It is bound to the first holder of the address, but only in its owner's domain.
+    /// Nobody yet, or the catch-all of its owner's domain. In that domain, a team's target is bound to the first holder of the
+    /// address, and a forward's is orphaned then.
     Pending,
     /// Nobody, until it is set again.
     Orphaned,

@@ -13,7 +13,6 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, Login, LoginFailure};
-use mailstore::time::Timestamp;
 use oauth::Identity;
 use sasl::{Mechanism, Secret};
 use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
@@ -51,8 +50,8 @@ impl Shared {
 
     /// Returns the valid token that a request has, or that its ticket stands for.
     pub(crate) fn token(&self, headers: &HeaderMap) -> Result<ApiToken, Problem> {
-        if let Some(holder) = self.ticket_holder(headers)? {
-            return self.token_of(holder);
+        if let Some(claims) = self.ticket(headers)? {
+            return self.token_of(claims.holder);
         }
         let refuse = |code, detail| Problem::unauthenticated(BEARER, code, detail);
         let secret = credentials(headers, "Bearer");
@@ -122,12 +121,12 @@ impl Shared {
         })
     }
 
-    /// Logs a user in with the request's ID token or password. Also returns when that token expires.
+    /// Logs a user in with the request's ID token or password. Also returns what that token says.
     pub(crate) async fn user_login(
         &self,
         headers: &HeaderMap,
         origin: &Origin,
-    ) -> Result<(Login, Option<Timestamp>), Problem> {
+    ) -> Result<(Login, Option<Identity>), Problem> {
         if let Some(token) = credentials(headers, "Bearer")
             && let Some((identity, _)) = self.identity(headers).await?
         {
@@ -135,7 +134,7 @@ impl Shared {
                 tracing::info!(subject = identity.subject, %cause, "refused single sign-on");
                 return Err(Problem::unauthenticated(BEARER, "no_address", &cause.to_string()));
             }
-            return Ok((self.sign_on(token, origin).await?, Some(identity.expires)));
+            return Ok((self.sign_on(token, origin).await?, Some(identity)));
         }
         let missing = || {
             Problem::unauthenticated(
@@ -251,8 +250,8 @@ impl FromRequestParts<Arc<Shared>> for Owner {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
         let origin = origin(parts)?;
-        if let Some(holder) = shared.ticket_holder(&parts.headers)? {
-            return shared.owner_of(holder, origin).await;
+        if let Some(claims) = shared.ticket(&parts.headers)? {
+            return shared.owner_of(claims, origin, &parts.method).await;
         }
         let (login, _) = shared.user_login(&parts.headers, origin).await?;
         Ok(shared.owner(&login, origin))

@@ -16,7 +16,7 @@ use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
 use crate::routes::Routes;
-use crate::tickets::has_ticket;
+use crate::tickets::{Recency, has_ticket};
 use crate::views::{AppPassword, Page};
 
 /// Minimum length of a password that a person chooses (NIST SP 800-63B).
@@ -98,7 +98,13 @@ pub(crate) async fn list(ports: &Guard, account: &AccountSelector) -> Listed {
     Ok(Json(passwords.into_iter().map(AppPassword::from).collect()))
 }
 
-pub(crate) async fn create(ports: &Guard, account: &AccountSelector, new: NewAppPassword) -> Created {
+pub(crate) async fn create(
+    ports: &Guard,
+    account: &AccountSelector,
+    recency: Recency,
+    new: NewAppPassword,
+) -> Created {
+    recency.require()?;
     let protocols = match &new.protocols {
         None => Some(Protocols::ALL),
         Some(names) => Protocols::named(names.iter().map(String::as_str)).filter(|_| !names.is_empty()),
@@ -166,9 +172,10 @@ async fn list_app_passwords(Admin(ports): Admin, Path(path): Path<AccountPath>) 
 async fn create_app_password(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    recency: Recency,
     Body(new): Body<NewAppPassword>,
 ) -> Created {
-    create(&ports, &changeable(&ports, path.selector()?).await?, new).await
+    create(&ports, &changeable(&ports, path.selector()?).await?, recency, new).await
 }
 
 /// Revoke an app password and end its sessions

@@ -17,6 +17,7 @@ use crate::callers::{Admin, Owner};
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
 use crate::routes::Routes;
+use crate::tickets::Recency;
 use crate::views::Time;
 
 #[derive(Default, Deserialize, Serialize, ToSchema)]
@@ -95,8 +96,12 @@ async fn replace_forward(
 async fn edit_forward(
     ports: &Guard,
     account: AccountSelector,
+    recency: Recency,
     edit: ForwardChange,
 ) -> Result<StatusCode, Problem> {
+    if !edit.add.is_empty() || edit.keep_copy == Some(false) {
+        recency.require()?;
+    }
     let change = forwarding::TargetChange {
         replaces: false,
         added: input::targets("add", &edit.add, FORWARD_TARGETS_MAX)?,
@@ -183,8 +188,12 @@ async fn get_forward(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Resu
 async fn set_forward(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    recency: Recency,
     Body(new): Body<Forward>,
 ) -> Result<StatusCode, Problem> {
+    if !new.targets.is_empty() {
+        recency.require()?;
+    }
     replace_forward(&ports, path.selector()?, Some(new)).await
 }
 
@@ -196,9 +205,10 @@ async fn set_forward(
 async fn change_forward(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    recency: Recency,
     Body(change): Body<ForwardChange>,
 ) -> Result<StatusCode, Problem> {
-    edit_forward(&ports, path.selector()?, change).await
+    edit_forward(&ports, path.selector()?, recency, change).await
 }
 
 /// Remove the forward of an account
@@ -222,8 +232,12 @@ async fn get_own_forward(Owner(ports, account): Owner) -> Result<Json<Forward>, 
     responses((status = 204, description = "It is set.")))]
 async fn set_own_forward(
     Owner(ports, account): Owner,
+    recency: Recency,
     Body(new): Body<Forward>,
 ) -> Result<StatusCode, Problem> {
+    if !new.targets.is_empty() {
+        recency.require()?;
+    }
     replace_forward(&ports, account, Some(new)).await
 }
 
@@ -232,9 +246,10 @@ async fn set_own_forward(
     request_body = ForwardChange, responses((status = 204, description = "It is changed.")))]
 async fn change_own_forward(
     Owner(ports, account): Owner,
+    recency: Recency,
     Body(change): Body<ForwardChange>,
 ) -> Result<StatusCode, Problem> {
-    edit_forward(&ports, account, change).await
+    edit_forward(&ports, account, recency, change).await
 }
 
 /// Remove one's own forward

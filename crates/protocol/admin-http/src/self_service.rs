@@ -21,6 +21,7 @@ use crate::input::{Body, has_type};
 use crate::problem::Problem;
 use crate::role::Shared;
 use crate::routes::Routes;
+use crate::tickets::Recency;
 use crate::views::{AppPassword, Page};
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -117,7 +118,7 @@ async fn change_own_password(
 /// Secure one's own account
 ///
 /// Sets the password, ends all sessions and disables the whole inventory in one step. It deletes no mail and no script. If an identity
-/// source holds the password, change it there first, and send an empty object.
+/// source holds the password, change it there first, and send an empty object. Do the same for an account without a password.
 #[utoipa::path(post, path = "/v1/me/secure", tag = "self-service", security(("password" = [])), request_body = OwnSecuring,
     responses((status = 200, description = "What was disabled.", body = Inventory)))]
 async fn secure_own_account(
@@ -160,8 +161,12 @@ async fn list_own_app_passwords(Owner(ports, account): Owner) -> Listed {
 /// Create an app password for oneself
 #[utoipa::path(post, path = "/v1/me/app-passwords", tag = "self-service", security(("password" = [])),
     request_body = NewAppPassword, responses((status = 201, description = "The password.", body = CreatedAppPassword)))]
-async fn create_own_app_password(Owner(ports, account): Owner, Body(new): Body<NewAppPassword>) -> Created {
-    credentials::create(&ports, &account, new).await
+async fn create_own_app_password(
+    Owner(ports, account): Owner,
+    recency: Recency,
+    Body(new): Body<NewAppPassword>,
+) -> Created {
+    credentials::create(&ports, &account, recency, new).await
 }
 
 /// Revoke one of one's own app passwords

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin_access::tokens;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use admin_access::{TicketUse, tokens};
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::{Extension, Json};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use http_server::Origin;
 use mailstore::ports::AccountSelector;
 use mailstore::time::Timestamp;
+use oauth::Identity;
 use sasl::{ConsoleClaims, TicketHolder};
 use serde::Serialize;
-use topology::{ApiToken, ApiTokenHash};
+use topology::{ApiToken, ApiTokenHash, FeatureLevel};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -27,6 +29,8 @@ const SCHEME: &str = "Ticket";
 /// Staff work a shift. Users come for one task, perhaps on a shared computer.
 const STAFF_LIFETIME: Duration = Duration::from_hours(10);
 const USER_LIFETIME: Duration = Duration::from_hours(1);
+/// For how long after its login a ticket may set up something that outlives a password.
+const RECENT: Duration = Duration::from_mins(10);
 
 /// Signs tickets with a key that all storage nodes trust.
 pub trait TicketSigner: Send + Sync {
@@ -44,6 +48,34 @@ pub(crate) struct Ticket {
     expires: Time,
 }
 
+/// Whether the caller has proved who they are with this request, or only minutes ago. Somebody else may have found a browser open.
+#[derive(Clone, Copy)]
+pub(crate) struct Recency(bool);
+
+impl Recency {
+    /// Admits a change that outlives a password.
+    pub(crate) fn require(self) -> Result<(), Problem> {
+        if self.0 {
+            return Ok(());
+        }
+        let detail = "this needs a recent login; send the password or token, or get a new ticket";
+        Err(Problem::new(StatusCode::FORBIDDEN, "login_too_old", detail))
+    }
+}
+
+impl FromRequestParts<Arc<Shared>> for Recency {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
+        let Some(claims) = shared.ticket(&parts.headers)? else {
+            return Ok(Self(true));
+        };
+        let now = shared.parts.environment.now();
+        let is_recent = claims.authenticated.is_some_and(|time| now < time.after(RECENT));
+        Ok(Self(is_recent || !shared.dates_tickets()?))
+    }
+}
+
 /// Returns whether a request comes from the console.
 pub(crate) fn has_ticket(headers: &HeaderMap) -> bool {
     credentials(headers, SCHEME).is_some()
@@ -54,15 +86,15 @@ fn ended() -> Problem {
 }
 
 impl Shared {
-    /// Returns whom the request's ticket names, if it has one. The caller checks that their login still holds.
-    pub(crate) fn ticket_holder(&self, headers: &HeaderMap) -> Result<Option<TicketHolder>, Problem> {
+    /// Returns the claims of the request's ticket, if it has one. The caller checks that their login still holds.
+    pub(crate) fn ticket(&self, headers: &HeaderMap) -> Result<Option<ConsoleClaims>, Problem> {
         let Some(text) = credentials(headers, SCHEME) else {
             return Ok(None);
         };
         let ticket = BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| ended())?;
         let claims = self.parts.tickets.verify(&ticket, self.parts.environment.now());
         let claims = claims.filter(|_| self.options.console.is_some());
-        Ok(Some(claims.ok_or_else(ended)?.holder))
+        claims.ok_or_else(ended).map(Some)
     }
 
     /// Returns the token with which a member of staff has logged in, unless it has ended.
@@ -76,22 +108,37 @@ impl Shared {
         token.cloned().ok_or_else(ended)
     }
 
-    /// Returns the ports for a user, unless their credentials have changed since the login.
-    pub(crate) async fn owner_of(&self, holder: TicketHolder, origin: &Origin) -> Result<Owner, Problem> {
+    /// Returns the ports for a user, unless their login has ended.
+    pub(crate) async fn owner_of(
+        &self,
+        claims: ConsoleClaims,
+        origin: &Origin,
+        method: &Method,
+    ) -> Result<Owner, Problem> {
         let TicketHolder::User {
             account,
             credentials_version,
-        } = holder
+        } = claims.holder
         else {
             return Err(ended());
         };
         self.check_self_service()?;
-        let ports = &self.parts.ports;
-        let guard = ports.guard_for_ticket(account, credentials_version, origin.client.address);
+        let guard = self.parts.ports.guard_for_ticket(TicketUse {
+            account,
+            credentials_version,
+            hash_digest: claims.hash_digest,
+            client: origin.client.address,
+            is_change: !method.is_safe(),
+        });
         Ok(Owner(
             guard.await?.ok_or_else(ended)?,
             AccountSelector::Id(account),
         ))
+    }
+
+    /// Returns whether every node can read the optional fields of a ticket.
+    fn dates_tickets(&self) -> Result<bool, Problem> {
+        Ok(self.topology()?.feature_level >= FeatureLevel::DATED_TICKETS)
     }
 
     /// A ticket that could get another would never expire.
@@ -104,14 +151,32 @@ impl Shared {
         Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail))
     }
 
-    fn issue(&self, holder: TicketHolder, lifetime: Duration, end: Option<Timestamp>) -> Json<Ticket> {
-        let latest = self.parts.environment.now().after(lifetime);
-        let expires = end.map_or(latest, |end| end.min(latest));
-        Json(Ticket {
-            ticket: BASE64_URL_SAFE_NO_PAD
-                .encode(self.parts.tickets.mint(&ConsoleClaims { holder, expires })),
-            expires: expires.into(),
-        })
+    /// Returns the claims for a login that takes place now, or that an ID token attests.
+    fn claims(
+        &self,
+        holder: TicketHolder,
+        lifetime: Duration,
+        signed_on: Option<&Identity>,
+    ) -> ConsoleClaims {
+        let now = self.parts.environment.now();
+        let latest = now.after(lifetime);
+        ConsoleClaims {
+            holder,
+            expires: signed_on.map_or(latest, |identity| identity.expires.min(latest)),
+            authenticated: Some(signed_on.map_or(now, |identity| identity.authenticated.min(now))),
+            hash_digest: None,
+        }
+    }
+
+    fn issue(&self, mut claims: ConsoleClaims) -> Result<Json<Ticket>, Problem> {
+        if !self.dates_tickets()? {
+            claims.authenticated = None;
+            claims.hash_digest = None;
+        }
+        Ok(Json(Ticket {
+            ticket: BASE64_URL_SAFE_NO_PAD.encode(self.parts.tickets.mint(&claims)),
+            expires: claims.expires.into(),
+        }))
     }
 }
 
@@ -132,19 +197,20 @@ async fn create_ticket(
 ) -> Result<Json<Ticket>, Problem> {
     shared.check_may_issue(&headers)?;
     let token = shared.staff_token(&headers).await?;
-    let signed_on = shared.identity(&headers).await?;
-    let end = signed_on.map_or(token.expires, |(identity, _)| identity.expires.min(token.expires));
+    let signed_on = shared.identity(&headers).await?.map(|(identity, _)| identity);
     let holder = TicketHolder::Staff {
         token: token.hash.0,
         created: token.created,
     };
-    Ok(shared.issue(holder, STAFF_LIFETIME, Some(end)))
+    let mut claims = shared.claims(holder, STAFF_LIFETIME, signed_on.as_ref());
+    claims.expires = claims.expires.min(token.expires);
+    shared.issue(claims)
 }
 
 /// Get a ticket for one's own page in the console
 ///
 /// It stands for the password for an hour. It ends earlier with the ID token, and when the account gets a new password or is secured or
-/// suspended.
+/// suspended. A change also needs the consent of the user's identity source.
 #[utoipa::path(post, path = "/v1/me/ticket", tag = "self-service", security(("password" = [])),
     responses((status = 200, description = "The ticket.", body = Ticket)))]
 async fn create_own_ticket(
@@ -153,10 +219,20 @@ async fn create_own_ticket(
     headers: HeaderMap,
 ) -> Result<Json<Ticket>, Problem> {
     shared.check_may_issue(&headers)?;
-    let (login, end) = shared.user_login(&headers, &origin).await?;
+    let (login, signed_on) = shared.user_login(&headers, &origin).await?;
     let holder = TicketHolder::User {
         account: login.account,
         credentials_version: login.credentials_version,
     };
-    Ok(shared.issue(holder, USER_LIFETIME, end))
+    let source = shared
+        .parts
+        .ports
+        .source_login(login.account, origin.client.address)
+        .await?;
+    let mut claims = shared.claims(holder, USER_LIFETIME, signed_on.as_ref());
+    if signed_on.is_none() && source.hides_password_changes() {
+        claims.authenticated = None;
+    }
+    claims.hash_digest = source.hash_digest.and_then(|digest| digest[..].try_into().ok());
+    shared.issue(claims)
 }

@@ -17,6 +17,7 @@ use crate::input::{self, Body, Paging};
 use crate::problem::Problem;
 use crate::role::Shared;
 use crate::routes::Routes;
+use crate::tickets::Recency;
 use crate::views::{Page, Time};
 
 /// The lifetime of a token for which none is given, unless its issuer's ends earlier.
@@ -142,8 +143,10 @@ async fn create_token(
     State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     headers: HeaderMap,
+    recency: Recency,
     Body(new): Body<NewToken>,
 ) -> Result<(StatusCode, Json<CreatedToken>), Problem> {
+    recency.require()?;
     let (caller, environment) = (shared.staff_token(&headers).await?, &shared.parts.environment);
     if !ApiToken::is_valid_name(&new.name) {
         return Err(Problem::invalid(

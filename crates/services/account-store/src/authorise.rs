@@ -19,7 +19,7 @@ mod transfer;
 pub use border::SharingOptions;
 pub use command::names_script;
 pub(crate) use lookup::RemoteUsers;
-pub use standing::Standing;
+pub use standing::master_standing;
 
 use futures::future::BoxFuture;
 use mailstore::ports::Caller;

@@ -38,7 +38,7 @@ mod tokens;
 mod upload_budget;
 mod watch;
 
-pub use authorise::{Right, SharingOptions, Standing, names_script};
+pub use authorise::{Right, SharingOptions, master_standing, names_script};
 pub use budgets::{AccountLimit, BudgetOptions, ScriptWork};
 pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;

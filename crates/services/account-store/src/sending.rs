@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use lru::LruCache;
-use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::emails::SendRefusal;
-use mailstore::login::{AppPasswordNumber, Protocols};
 use mailstore::ports::Login;
+use mailstore::standing::{Ending, HeldLogin, Proof, Standing};
 use mailstore::support::{SendingVerdict, SupportCommand};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use parking_lot::Mutex;
@@ -28,12 +28,6 @@ const SENDERS_MAX: NonZeroUsize = NonZeroUsize::new(32_768).expect("not zero");
 /// The last login for sending from each address of an account.
 pub(crate) struct Senders(Mutex<LruCache<(AccountId, IpAddr), Proof>>);
 
-#[derive(Clone, Copy)]
-struct Proof {
-    credentials_version: u64,
-    app_password: Option<AppPasswordNumber>,
-}
-
 impl Default for Senders {
     fn default() -> Self {
         let mut senders = LruCache::unbounded();
@@ -46,14 +40,10 @@ impl AccountStore {
     /// Notes a login for sending.
     pub fn record_sender(&self, login: &Login, client: IpAddr) {
         if let Ok(claims) = self.any_session(&login.caller()) {
-            let proof = Proof {
-                credentials_version: claims.credentials_version,
-                app_password: claims.app_password,
-            };
             self.senders()
                 .0
                 .lock()
-                .put((login.account, client.to_canonical()), proof);
+                .put((login.account, client.to_canonical()), claims.proof());
         }
     }
 
@@ -72,30 +62,22 @@ impl AccountStore {
                 })
                 .await?;
             if let Some(info) = info {
-                if info.account.state != AccountState::Active
-                    || info.account.is_team()
-                    || !info.login_rules.protocols.contains(Protocols::SUBMISSION)
-                {
-                    return Ok(SendingVerdict::Forbidden);
-                }
-                let exists = |number| info.app_passwords.iter().any(|known| known.number == number);
                 let proof = self
                     .senders()
                     .0
                     .lock()
                     .get(&(account, client.to_canonical()))
                     .copied();
-                let is_current = match proof {
-                    Some(proof) => {
-                        proof.credentials_version >= info.account.credentials_version
-                            && proof.app_password.is_none_or(exists)
-                    }
-                    None => safeguards
-                        .access_changed
-                        .is_none_or(|changed| changed.after(DISTRUST_TIME) <= self.steady_now()),
+                let is_recent = |changed: Timestamp| self.steady_now() < changed.after(DISTRUST_TIME);
+                let unknown = HeldLogin::UnknownSender {
+                    may_be_outdated: safeguards.access_changed.is_some_and(is_recent),
                 };
-                if !is_current {
-                    return Ok(SendingVerdict::LogInAgain);
+                match Standing::from(&info).check(proof.map_or(unknown, HeldLogin::Sender)) {
+                    Ok(()) => {}
+                    Err(Ending::Inactive | Ending::Rules) => return Ok(SendingVerdict::Forbidden),
+                    Err(Ending::Outdated | Ending::AppPassword | Ending::Source) => {
+                        return Ok(SendingVerdict::LogInAgain);
+                    }
                 }
             }
             let refusal = self
@@ -109,6 +91,15 @@ impl AccountStore {
         })
     }
 
+    /// Returns to how many recipients an account may send in an hour; 0 for no limit.
+    pub async fn sending_limit(&self, account: AccountId) -> Result<u64, StoreError> {
+        let own = self.read_account(account, |rows| Ok(read::safeguards(rows)?.recipients_per_hour));
+        Ok(own
+            .await?
+            .unwrap_or(self.options().budgets.sent_recipients)
+            .into())
+    }
+
     /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible. A dry run takes nothing.
     pub async fn admit_submission(
         &self,
@@ -116,13 +107,8 @@ impl AccountStore {
         recipients: usize,
         is_dry_run: bool,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        let own = self
-            .read_account(account, |rows| Ok(read::safeguards(rows)?.recipients_per_hour))
-            .await?;
-        let (capacity, recipients) = (
-            u64::from(own.unwrap_or(self.options().budgets.sent_recipients)),
-            recipients as u64,
-        );
+        let capacity = self.sending_limit(account).await?;
+        let recipients = recipients as u64;
         if capacity == 0 || recipients == 0 {
             return Ok(None);
         }

@@ -21,6 +21,7 @@ use sasl::TOKEN_LIFETIME;
 use futures::channel::mpsc;
 use mailstore::login::AppPasswordNumber;
 use mailstore::ports::{BoxStream, LoginLimit, SessionInfo, SessionNotice};
+use mailstore::standing::{Ending, HeldLogin, Proof, Standing};
 use mailstore::{AccountId, SessionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
@@ -265,11 +266,20 @@ impl SessionRegistry {
         });
     }
 
-    /// Ends the sessions of removed app passwords, and bars them from registering again.
-    pub fn keep_app_passwords(&self, account: AccountId, kept: &[AppPasswordNumber]) {
+    /// Ends the sessions that the standing of their account no longer admits, and bars them from registering again.
+    pub fn follow_standing(&self, account: AccountId, standing: &Standing) {
+        let ending = |session: &Registered| {
+            let proof = Proof {
+                credentials_version: session.entitlement.credentials_version,
+                app_password: session.entitlement.app_password,
+            };
+            standing.check(HeldLogin::Session(proof)).err()
+        };
         self.kick_matching(account, "the app password was removed", |session| {
-            let number = session.entitlement.app_password;
-            number.is_some_and(|number| !kept.contains(&number))
+            ending(session) == Some(Ending::AppPassword)
+        });
+        self.kick_matching(account, "the account was changed", |session| {
+            ending(session).is_some()
         });
     }
 

@@ -10,6 +10,7 @@ use mailstore::query::{AccountInfo, MailboxChanges, MailboxRef, Quota};
 use mailstore::rights::AccountAccess;
 use mailstore::script::ScriptName;
 use mailstore::sharing::Visitor;
+use mailstore::standing::Standing;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, MailboxId, ModSeq, Rejection, StoreError, TableError};
 use mailstore_engine::read;
@@ -100,4 +101,16 @@ pub fn check_append(rows: &dyn ReadRows, mailbox: &MailboxName, size: u64) -> Re
     read::check_append(rows, mailbox, size)
         .map_err(StoreError::from)?
         .map_err(StoreError::from)
+}
+
+/// Reads what decides which logins of an account may go on.
+///
+/// # Errors
+/// If the account does not exist, or cannot be read.
+pub fn standing(rows: &dyn ReadRows) -> Result<Standing, StoreError> {
+    Ok(Standing::new(
+        &account(rows)?,
+        &read::login_rules(rows)?,
+        &app_passwords(rows)?,
+    ))
 }

@@ -40,7 +40,7 @@ impl AccountRouter {
         self.check_finalized(FeatureLevel::CONSOLE)
     }
 
-    fn check_finalized(&self, level: FeatureLevel) -> Result<(), StoreError> {
+    pub(crate) fn check_finalized(&self, level: FeatureLevel) -> Result<(), StoreError> {
         let Some(topology) = self.topology() else {
             return Ok(());
         };

@@ -67,6 +67,7 @@ impl ForwardingAdministration for AccountRouter {
             self.check_password_is_own(account).await?;
             self.check_owner_may_send(&info)?;
         }
+        Box::pin(self.check_owner_reaches(&info, &targets)).await?;
         self.check_targets((Some(own.id), &own.address), &targets, FORWARD_TARGETS_MAX)
             .await?;
         let targets = Box::pin(self.bind_targets(&own.address, &targets)).await?;
@@ -88,6 +89,7 @@ impl ForwardingAdministration for AccountRouter {
             self.check_password_is_own(account).await?;
             self.check_owner_may_send(&info)?;
         }
+        Box::pin(self.check_owner_reaches(&info, &change.added)).await?;
         let change = self.bind_change(&info, &change, FORWARD_TARGETS_MAX).await?;
         let command = if self.check_console().is_ok() {
             ForwardingCommand::ChangeForward { change, keeps_copy }
@@ -166,6 +168,21 @@ impl AccountRouter {
             }
         }
         Ok(removed)
+    }
+
+    /// Refuses an owner's new target that reaches nobody, because it is most likely mistyped.
+    async fn check_owner_reaches(&self, info: &AccountInfo, targets: &Targets) -> Result<(), StoreError> {
+        if self.agent != Agent::Owner {
+            return Ok(());
+        }
+        let stored = &info.forwarding.forward.targets;
+        let is_new = |address: &&Address| stored.iter().all(|target| target.address != **address);
+        for address in targets.iter().filter(is_new).take(FORWARD_TARGETS_MAX) {
+            if self.reaches_nobody(address).await? {
+                return Err(StoreError::limit("one of the new addresses does not exist"));
+            }
+        }
+        Ok(())
     }
 
     fn check_owner_may_send(&self, info: &AccountInfo) -> Result<(), ForwardingError> {

@@ -1,17 +1,23 @@
 //! The port of a help desk, and what each agent sees of its reports.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use async_trait::async_trait;
-use mailstore::account::Account;
+use mailstore::account::{Account, Credentials};
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::domain::DomainError;
-use mailstore::ports::{AccountScope, AccountSelector, SecretChange, SecretOwner, SupportAdministration};
+use mailstore::ports::{
+    AccountScope, AccountSelector, SecretChange, SecretOwner, SourceLogins, SupportAdministration,
+};
+use mailstore::standing::SourceLogin;
 use mailstore::support::{
-    Actor, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest, SupportCommand,
+    Actor, History, HistoryQuery, Inventory, InventoryKind, NOT_FINALIZED, Party, RemovalRequest,
+    SupportCommand,
 };
 use mailstore::{AccountId, Rejection, Reply, StoreError};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::removal::Steps;
@@ -35,9 +41,13 @@ impl SupportAdministration for AccountRouter {
         // The salt of the app passwords is not needed, since they end.
         let credentials = match &secret {
             Some(secret) => Some(self.derive(account, SecretOwner::NewAccount, secret).await?),
-            None => None,
+            // Without a password there is none to replace, and a new one would bypass the user's identity provider.
+            None => {
+                let inventory = self.at_leader(account, |node| async move { node.inventory(account).await });
+                inventory.await?.has_no_password.then(Credentials::default)
+            }
         };
-        let is_temporary = self.agent == Agent::HelpDesk;
+        let is_temporary = self.agent == Agent::HelpDesk && secret.is_some();
         match self
             .propose_support(
                 account,
@@ -107,6 +117,21 @@ impl SupportAdministration for AccountRouter {
 
     async fn mail_undo(&self, scope: &AccountScope, id: String) -> Result<Steps, StoreError> {
         self.undo_removal_in(scope, id).await
+    }
+}
+
+#[async_trait]
+impl SourceLogins for AccountRouter {
+    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
+        match self.check_finalized(FeatureLevel::DATED_TICKETS) {
+            Err(error) if error == NOT_FINALIZED => return Ok(SourceLogin::default()),
+            checked => checked?,
+        }
+        self.at_leader(
+            account,
+            |node| async move { node.source_login(account, client).await },
+        )
+        .await
     }
 }
 

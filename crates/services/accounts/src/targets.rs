@@ -172,6 +172,15 @@ impl AccountRouter {
             .await
     }
 
+    /// Returns whether an address is in a hosted domain, and mail for it would be refused.
+    pub(crate) async fn reaches_nobody(&self, address: &Address) -> Result<bool, StoreError> {
+        Ok(match self.holder_of_target(address).await? {
+            Holder::Account(info, _) => is_removed(&info.account),
+            Holder::CatchAll(_) | Holder::Elsewhere => false,
+            Holder::Nobody => true,
+        })
+    }
+
     /// Returns the account and detail that an address stands for, without binding anything.
     pub(crate) async fn identity_of(&self, address: &Address) -> Result<Target, StoreError> {
         let binding = match self.holder_of_target(address).await? {
@@ -247,7 +256,8 @@ impl AccountRouter {
             let reach = match target.binding {
                 Binding::Account { id, .. } => Reach::Account(id),
                 Binding::Orphaned => Reach::Nobody,
-                Binding::Pending if is_foreign => Reach::Nobody,
+                // A copy for the address could reach a later holder, whom only a team's target may stand for.
+                Binding::Pending if is_foreign || !owner.is_team() => Reach::Nobody,
                 Binding::Pending | Binding::Unbound | Binding::Elsewhere => Reach::Unknown,
             };
             let target = target.clone();
@@ -267,6 +277,11 @@ impl AccountRouter {
             Binding::Unbound => true,
         };
         let holder = self.holder_of_target(&target.address).await?;
+        if target.binding == Binding::Pending && !owner.is_team() && matches!(holder, Holder::Account(..)) {
+            // The address may be a typing error, and its new holder a stranger.
+            target.binding = Binding::Orphaned;
+            return Ok(Holder::Nobody);
+        }
         target.binding = match &holder {
             Holder::Account(info, detail) => Binding::Account {
                 id: info.account.id,

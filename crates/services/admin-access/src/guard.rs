@@ -13,7 +13,7 @@ use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{
-    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic,
+    AccountLists, AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic, SourceLogins,
 };
 use mailstore::support::{self, Attribution, Inventory, Party, clipped};
 use mailstore::undelete::DeletedMail;
@@ -31,13 +31,14 @@ pub struct Ports {
     export: Arc<dyn Export>,
     lists: Arc<dyn AccountLists>,
     backups: Arc<dyn Backups>,
+    pub(crate) sources: Arc<dyn SourceLogins>,
     pub(crate) policy: Policy,
 }
 
 impl Ports {
     /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
     /// others, such as master users.
-    pub fn new<S: Administration + AccountLists + Import + Export + 'static>(
+    pub fn new<S: Administration + AccountLists + Import + Export + SourceLogins + 'static>(
         store: impl Fn(Agent, Attribution) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
         privileged: BTreeSet<Address>,
@@ -51,6 +52,7 @@ impl Ports {
             administration: Box::new(move |agent, by| Arc::new(store(agent, by))),
             import: Arc::clone(&site) as _,
             lists: Arc::clone(&site) as _,
+            sources: Arc::clone(&site) as _,
             export: site,
             backups,
         }

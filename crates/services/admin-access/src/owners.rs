@@ -4,16 +4,30 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use audit::{Actor, Via};
-use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::border::Agent;
-use mailstore::login::Protocols;
 use mailstore::ports::{AccountSelector, Login};
+use mailstore::standing::{HeldLogin, SourceLogin, Standing};
 use mailstore::support::Attribution;
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 
 use crate::guard::{Guard, Ports};
 use crate::policy::Authority;
+
+/// A request that a user makes with the ticket of a console.
+#[derive(Clone, Copy, Debug)]
+pub struct TicketUse {
+    /// The account.
+    pub account: AccountId,
+    /// The version of its credentials at the login.
+    pub credentials_version: u64,
+    /// The digest of the password's hash in the identity source at the login.
+    pub hash_digest: Option<[u8; 32]>,
+    /// Who presents the ticket.
+    pub client: IpAddr,
+    /// Whether the request changes anything, so that the identity source is asked too.
+    pub is_change: bool,
+}
 
 impl Ports {
     /// Returns the ports for a user who has logged in.
@@ -22,28 +36,57 @@ impl Ports {
         self.guard_for_owner(login.account, &login.address, login.credentials_version, client)
     }
 
-    /// Returns the ports for a user who logged in earlier, with this version of their credentials. Returns `None` if the credentials
-    /// have changed since, or the account no longer admits this client.
+    /// Returns what the identity sources say about a user who has logged in.
     ///
     /// # Errors
-    /// If the account's group is unavailable.
-    pub async fn guard_for_ticket(
-        self: &Arc<Self>,
-        account: AccountId,
-        credentials_version: u64,
-        client: IpAddr,
-    ) -> Result<Option<Guard>, StoreError> {
+    /// If the account's group or the source is unavailable.
+    pub async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
+        match self.sources.source_login(account, client).await {
+            Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => Err(
+                StoreError::unavailable("the identity source cannot confirm the login"),
+            ),
+            answer => answer,
+        }
+    }
+
+    /// Returns the ports for a user who logged in earlier, or `None` if that login has ended.
+    ///
+    /// # Errors
+    /// If the account's group is unavailable, or the identity source for a change.
+    pub async fn guard_for_ticket(self: &Arc<Self>, ticket: TicketUse) -> Result<Option<Guard>, StoreError> {
+        let TicketUse {
+            account,
+            credentials_version,
+            client,
+            ..
+        } = ticket;
         let site = (self.administration)(Agent::Site, Attribution::default());
         let info = match site.account_show(&AccountSelector::Id(account)).await {
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => return Ok(None),
             info => info?,
         };
-        let is_valid = info.account.credentials_version == credentials_version
-            && info.account.state == AccountState::Active
-            && !info.is_suspended_by_domain
-            && info.login_rules.check(Protocols::SELF_SERVICE, client).is_ok();
-        Ok(is_valid
-            .then(|| self.guard_for_owner(account, &info.account.address, credentials_version, client)))
+        let check = |source: Option<&SourceLogin>| {
+            Standing::from(&info).check(HeldLogin::Ticket {
+                credentials_version,
+                client,
+                hash_digest: ticket.hash_digest.as_ref().map(|digest| &digest[..]),
+                source,
+            })
+        };
+        let mut verdict = check(None);
+        if verdict.is_ok() && ticket.is_change {
+            verdict = check(Some(&self.source_login(account, client).await?));
+        }
+        if let Err(ending) = verdict {
+            tracing::info!(%account, %client, ?ending, "refused a ticket whose login has ended");
+            return Ok(None);
+        }
+        Ok(Some(self.guard_for_owner(
+            account,
+            &info.account.address,
+            credentials_version,
+            client,
+        )))
     }
 
     fn guard_for_owner(

@@ -18,6 +18,12 @@ pub struct Inventory {
     pub omitted: u64,
     /// Whether an identity source or the old server holds the password, so that it must be changed there.
     pub external_password: bool,
+    /// Present if the account has no password at all, as with only single sign-on. Securing then needs none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_password: Option<bool>,
+    /// Present if the user has scheduled messages that have not left yet: their number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scheduled_messages: Option<u64>,
     /// The account's own sending limit, 0 for none; `null` if the site's applies.
     pub recipients_per_hour: Option<u32>,
     /// When it was last secured.
@@ -235,6 +241,8 @@ impl From<support::Inventory> for Inventory {
             items: items.collect(),
             omitted: inventory.omitted,
             external_password: inventory.has_external_password,
+            no_password: given(inventory.has_no_password),
+            scheduled_messages: given(inventory.scheduled_messages),
             recipients_per_hour: inventory.recipients_per_hour,
             secured: inventory.secured.map(time),
         }

@@ -3,6 +3,7 @@
 mod samples;
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -12,10 +13,11 @@ use mailstore::domain::{DomainChange, DomainField, DomainName};
 use mailstore::forwarding::Forward;
 use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::backup::Backups;
-use mailstore::ports::{AccountScope, SupportAdministration};
+use mailstore::ports::{AccountScope, SourceLogins, SupportAdministration};
 use mailstore::ports::{
     AccountSelector, Administration, Export, Import, ScriptAdministration, TenantAdministration,
 };
+use mailstore::standing::SourceLogin;
 use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -115,6 +117,13 @@ impl Directory for Storage {
             REMOVED => Err(Rejection::NoSuchAddress.into()),
             _ => Ok(()),
         }
+    }
+}
+
+#[async_trait]
+impl SourceLogins for Storage {
+    async fn source_login(&self, _: AccountId, _: IpAddr) -> Result<SourceLogin, StoreError> {
+        Err(REACHED)
     }
 }
 

@@ -14,6 +14,7 @@ mod masters;
 mod provisioning;
 mod sessions;
 mod shared_addresses;
+mod source_login;
 
 pub use authenticator::{Authenticator, LoginOptions};
 pub use login::count_failed_login;

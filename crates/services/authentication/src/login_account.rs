@@ -5,6 +5,7 @@ use mailstore::StoreError;
 use mailstore::account::Account;
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginRule, LoginRules, Protocols};
 use mailstore::ports::LoginRequest;
+use mailstore::standing::Standing;
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
@@ -24,12 +25,8 @@ impl LoginAccount {
         })
     }
 
-    /// Returns the numbers of the existing app passwords.
-    pub(crate) fn app_password_numbers(&self) -> Vec<AppPasswordNumber> {
-        self.app_passwords
-            .iter()
-            .map(|password| password.number)
-            .collect()
+    pub(crate) fn standing(&self) -> Standing {
+        Standing::new(&self.account, &self.rules, &self.app_passwords)
     }
 
     /// Checks the account's login rules, and the protocols of the app password if one was used.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use account_store::{Entitlement, Master, SessionShare, Standing};
+use account_store::{Entitlement, Master, SessionShare};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -39,10 +39,10 @@ impl Authenticator {
             let found = self.session_account(&claims).await?;
             let newest = found.as_ref().map(|found| found.account.credentials_version);
             let newest = newest.unwrap_or(claims.credentials_version);
-            let registry = self.store.sessions();
-            registry.end_outdated(caller.actor, newest);
             if let Some(found) = &found {
-                registry.keep_app_passwords(caller.actor, &found.app_password_numbers());
+                self.store
+                    .sessions()
+                    .follow_standing(caller.actor, &found.standing());
             }
             // Each of the previous leaders may have been about to renew the token. It must not expire during a series of
             // leader changes.
@@ -135,10 +135,8 @@ impl Authenticator {
         claims: SessionClaims,
     ) -> Result<(SessionInfo, Entitlement), StoreError> {
         let found = self.session_account(&claims).await?;
-        let may_stay =
-            |found: &LoginAccount| Standing::of(&found.account, &found.app_passwords).admits(&claims);
-        if !found.as_ref().is_none_or(may_stay) {
-            tracing::info!(account = %caller.actor, "ending a session that was revoked while it was between two leaders");
+        if let Some(Err(ending)) = found.as_ref().map(|found| found.standing().check(claims.held())) {
+            tracing::info!(account = %caller.actor, ?ending, "ending a session that was revoked while it was between two leaders");
             self.store.sessions().end(caller.session);
             return Err(StoreError::Unauthorized);
         }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `inbound`, `imapsieve` | Run the filter on incoming and on stored messages, and commit its decision |
 //! | `outgoing`, `transfers`, `quota_warnings`, `script_failures`, `spam_training`, `webhooks` | Work through queues in the background |
+//! | `access_notices` | Tells owners of a new app password or forward |
 //! | `filter` | The [`DeliveryFilter`] trait and its implementations |
 //! | `sieve_filter`, `owner_notices`, `fallback` | Run scripts; store notices and the messages of failed actions |
 //! | `copies`, `mail_log` | Build delivery commands and log their effects |
@@ -15,6 +16,7 @@
 //! The crate deliberately knows nothing of LMTP, SMTP (crate `smarthost`), the Sieve language (crate `sieve`), identity
 //! sources or the other services of a node. Start reading in `inbound.rs`.
 
+mod access_notices;
 mod copies;
 mod decision;
 mod fallback;
@@ -37,6 +39,7 @@ mod transfers;
 mod webhooks;
 mod work_queue;
 
+pub use access_notices::{AccessNotice, AccessNotices};
 pub use decision::{ActionOrigins, Decision, Keep, RefusalReason, SharedKeep};
 pub use filter::{DeliveryFilter, ImplicitKeep};
 pub use imapsieve::ImapSieve;

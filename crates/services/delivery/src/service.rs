@@ -8,6 +8,7 @@ use mailstore::name_style::NameStyle;
 use opentelemetry::metrics::Meter;
 use smarthost::Smarthost;
 
+use crate::access_notices::AccessNotices;
 use crate::fallback::Fallbacks;
 use crate::filter::DeliveryFilter;
 use crate::imapsieve::ImapSieve;
@@ -67,6 +68,8 @@ pub struct DeliveryService {
     pub transfers: Transfers,
     /// Sends quota warnings.
     pub quota_warner: QuotaWarner,
+    /// Tells owners of a new app password or forward.
+    pub access_notices: AccessNotices,
     /// Notifies users of failing scripts.
     pub script_failures: Arc<ScriptFailures>,
     /// Trains the spam filter.
@@ -125,6 +128,7 @@ impl DeliveryService {
                 store: store.clone(),
                 fallbacks,
             },
+            access_notices: AccessNotices(notifier.clone()),
             quota_warner: QuotaWarner::new(store.clone(), notifier, options.quota_warnings),
             script_failures,
             spam_training: SpamTraining::new(store.clone(), parts.spam_filter),

@@ -310,9 +310,8 @@ impl Node {
             self.queues_due.targets.account(account);
         }
         if let Some(account) = closed {
-            let passwords = self.store.read_account(account, tables::app_passwords).await?;
-            let kept: Vec<_> = passwords.iter().map(|password| password.number).collect();
-            self.store.sessions().keep_app_passwords(account, &kept);
+            let standing = self.store.read_account(account, tables::standing).await?;
+            self.store.sessions().follow_standing(account, &standing);
         }
         Ok(reply)
     }

@@ -34,6 +34,8 @@ use crate::node::Node;
 /// Size of one read of an upload.
 const UPLOAD_PIECE_BYTES: u32 = 1024 * 1024;
 const BUDGET_PERIOD: Duration = Duration::from_hours(1);
+/// The scheduled mail of an account has at most the recipients that its limit allows in so many hours.
+const SCHEDULED_HOURS_MAX: u64 = 4;
 
 #[async_trait]
 impl Emails for Node {
@@ -376,8 +378,9 @@ impl Node {
         }
         // Scheduled mail is charged when it is due. By then the budget may have refilled.
         let delay = submission.label.as_ref().and_then(delay);
-        if let (Some(_), Some(quota)) = (delay, info.account.limits.storage_bytes) {
-            self.check_room_to_schedule(caller, submission, quota).await?;
+        if delay.is_some() {
+            self.check_room_to_schedule(caller, submission, info.account.limits.storage_bytes)
+                .await?;
         }
         let refusal = self
             .store
@@ -387,24 +390,33 @@ impl Node {
     }
 
     /// Scheduled mail has its own allowance, as large as the quota, because a full account can still send, and webmail
-    /// schedules every message in order to offer "undo".
+    /// schedules every message in order to offer "undo". Its recipients are bounded too, since it outlives a password.
     async fn check_room_to_schedule(
         &self,
         caller: &Caller,
         submission: &Submission,
-        quota: u64,
+        quota: Option<u64>,
     ) -> Result<(), StoreError> {
         let scheduled = self
             .store
-            .read_messages(caller.owner, u64::MAX, |rows| Ok(read::scheduled_bytes(rows)?))
+            .read_messages(caller.owner, u64::MAX, |rows| Ok(read::scheduled_mail(rows)?))
             .await?;
-        if scheduled + u64::from(submission.content.size) <= quota {
+        let limit = self.store.sending_limit(caller.owner).await?;
+        let recipients = submission.recipients.len() as u64;
+        // A message with more recipients than the limit has a refusal of its own.
+        let is_beyond_limit =
+            recipients <= limit && scheduled.recipients + recipients > limit * SCHEDULED_HOURS_MAX;
+        let reason = if quota
+            .is_some_and(|quota| scheduled.bytes + u64::from(submission.content.size) > quota)
+        {
+            "scheduled mail would exceed the size of the quota; cancel some, or send this message now"
+        } else if is_beyond_limit {
+            "scheduled mail would have too many recipients for the sending limit; cancel some, or send this message now"
+        } else {
             return Ok(());
-        }
-        tracing::info!(account = %caller.owner, scheduled, quota, "refused to schedule a user's message");
-        Err(StoreError::limit(
-            "scheduled mail would exceed the size of the quota; cancel some, or send this message now",
-        ))
+        };
+        tracing::info!(account = %caller.owner, ?scheduled, reason, "refused to schedule a user's message");
+        Err(StoreError::limit(reason))
     }
 }
 

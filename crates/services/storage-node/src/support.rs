@@ -7,15 +7,18 @@ use std::net::IpAddr;
 
 use account_store::tables;
 use async_trait::async_trait;
+use delivery::AccessNotice;
+use mailstore::account::Credentials;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
+use mailstore::standing::SourceLogin;
 use mailstore::support::{
     Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
     SupportCommand,
 };
 use mailstore::undelete::{DeletedQuery, UndeleteCommand};
-use mailstore::{AccountId, Reply, RequestId, StoreError};
+use mailstore::{AccountId, ErrorKind, Reply, RequestId, StoreError};
 use mailstore_engine::read;
 
 use crate::node::Node;
@@ -33,11 +36,21 @@ impl NodeSupport for Node {
             command,
             Command::Account(AccountCommand::Support(SupportCommand::SetSendingLimit(_)))
         );
+        let notice = AccessNotice::of(&command, by);
         let reply = self
             .propose_admin(Subject::Account(account), Some(id), command, by.clone())
             .await?;
         if sets_limit {
             self.store.refill_sending(account);
+        }
+        if let Some(notice) = notice
+            && let Err(error) = self.delivery.access_notices.store(account, id, notice).await
+        {
+            tracing::warn!(%account, %error, "failed to tell an owner of a new app password or forward");
+            // The change is made. The router repeats the request, which then only stores the notice.
+            if error.kind() == ErrorKind::Transient && error != StoreError::NoSpace {
+                return Err(StoreError::OutcomeUnknown);
+            }
         }
         let Reply::Secured(ended) = reply else {
             return Ok(reply);
@@ -64,8 +77,13 @@ impl NodeSupport for Node {
 
     async fn inventory(&self, account: AccountId) -> Result<Inventory, StoreError> {
         let stored = self.store.read_messages(account, u64::MAX, |rows| {
-            tables::account(rows)?;
-            Ok(read::inventory(rows)?)
+            let has_credentials = tables::account(rows)?.credentials != Credentials::default();
+            let inventory = read::inventory(rows)?;
+            Ok(Inventory {
+                has_no_password: !has_credentials && !inventory.has_external_password,
+                scheduled_messages: read::scheduled_mail(rows)?.waiting,
+                ..inventory
+            })
         });
         self.with_targets(account, stored.await?).await
     }
@@ -142,6 +160,10 @@ impl NodeSupport for Node {
 
     async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError> {
         authentication::count_failed_login(&self.store, account, item).await
+    }
+
+    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
+        self.authenticator.source_login(account, client).await
     }
 }
 

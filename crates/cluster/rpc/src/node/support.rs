@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use mailstore::command::Command;
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
+use mailstore::standing::SourceLogin;
 use mailstore::support::{
     Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
 };
@@ -40,10 +41,13 @@ calls! {
         = support::RECORD_REFUSAL(RecordRefusalRequest { account, sender, reason }) for Delivery via requests;
     fn record_failed_login(account: AccountId, item: HistoryItem) -> ()
         = support::RECORD_FAILED_LOGIN(RecordFailedLoginRequest { account, item as Required }) for AuditedAdmin via requests;
+    fn source_login(account: AccountId, client: IpAddr) -> SourceLogin
+        = support::SOURCE_LOGIN(SourceLoginRequest { account, client }) for AuditedAdmin via slow;
 }
 
 messages! {
     () [()] => RecordRefusalResponse {};
+    SourceLogin => SourceLoginResponse { is_known, is_refused, hash_digest };
 }
 
 wrappers! {

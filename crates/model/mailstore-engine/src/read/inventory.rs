@@ -70,6 +70,8 @@ pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
                 .is_some_and(|backend| backend.state != BackendState::Local),
         recipients_per_hour: profile.safeguards.recipients_per_hour,
         secured: profile.safeguards.secured.map(|time| time.0),
+        // The leader adds the other fields, because securing stores this value, and every version must store the same.
+        ..Inventory::default()
     })
 }
 

@@ -89,23 +89,39 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
     }))
 }
 
-/// Returns the total size of the queued messages that a user has scheduled, in bytes.
+/// The queued mail that a user has scheduled.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ScheduledMail {
+    /// The total size.
+    pub bytes: u64,
+    /// The messages that have not begun to leave.
+    pub waiting: u64,
+    /// The recipients of those, who are not charged to the sending limit yet.
+    pub recipients: u64,
+}
+
+/// Returns the totals of the queued mail that a user has scheduled.
 ///
 /// # Errors
 /// If the tables cannot be read.
-pub fn scheduled_bytes(rows: &dyn ReadRows) -> Result<u64, ReadError> {
-    let mut bytes = 0;
+pub fn scheduled_mail(rows: &dyn ReadRows) -> Result<ScheduledMail, ReadError> {
+    let mut total = ScheduledMail::default();
     scan(rows, &key::all_outgoing(), &mut |_, value| {
-        let mail = rows_of_mail::decode(value)?.mail;
-        if mail.hold_until().is_some() {
-            bytes += match &mail.content {
-                DeliveryContent::Stored(stored) => u64::from(stored.size),
-                DeliveryContent::Inline(content) => content.len() as u64,
-            };
+        let Outgoing { mail, attempts, .. } = rows_of_mail::decode(value)?;
+        if mail.hold_until().is_none() {
+            return Ok(true);
+        }
+        total.bytes += match &mail.content {
+            DeliveryContent::Stored(stored) => u64::from(stored.size),
+            DeliveryContent::Inline(content) => content.len() as u64,
+        };
+        if attempts == 0 {
+            total.waiting += 1;
+            total.recipients += mail.recipients.len() as u64;
         }
         Ok(true)
     })?;
-    Ok(bytes)
+    Ok(total)
 }
 
 /// Returns the oldest `count` entries queued after `after`, or from the start if it is `None`.

@@ -10,6 +10,7 @@ pub use crate::domain::DomainName;
 pub use crate::error::StoreError;
 pub use crate::ids::{AccountId, RequestId};
 pub use crate::reply::{Reply, Restored};
+pub use crate::standing::SourceLogin;
 pub use crate::support::{Attribution, SendingVerdict};
 pub use crate::support::{History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep};
 pub use crate::undelete::DeletedQuery;
@@ -158,5 +159,22 @@ port! {
         /// # Errors
         /// If this node does not lead the account.
         async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError>;
+
+        /// See [`SourceLogins::source_login`]. It needs feature level 15.
+        ///
+        /// # Errors
+        /// If the node or the source is unavailable.
+        async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError>;
     }
+}
+
+/// Asks the identity sources about users who have logged in.
+#[async_trait::async_trait]
+pub trait SourceLogins: Send + Sync {
+    /// Returns what they say about the owner of an account, who uses self-service from this address. Below feature level 15, they
+    /// know nobody.
+    ///
+    /// # Errors
+    /// If the account's group or the source is unavailable.
+    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError>;
 }

@@ -7,10 +7,10 @@ use lru::LruCache;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::sharing::Party;
+use mailstore::standing::Standing;
 use mailstore::{AccountId, ErrorKind, Rejection, StoreError};
 use parking_lot::Mutex;
 
-use super::Standing;
 use crate::store::AccountStore;
 use crate::tables;
 
@@ -70,7 +70,7 @@ impl AccountStore {
                 party: self
                     .sharing_rules()
                     .party(&info.account.address, info.domain_policy.sharing),
-                standing: Standing::of(&info.account, &info.app_passwords),
+                standing: Standing::from(&info),
             })),
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
             Err(error) => Err(error),

@@ -1,0 +1,65 @@
+//! Asks the identity sources whether the login of a console still holds.
+
+use std::net::IpAddr;
+
+use account_store::tables;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use mailstore::login::Protocols;
+use mailstore::standing::SourceLogin;
+use mailstore::{AccountId, StoreError};
+use sasl::{IdentityQuery, PasswordLocation};
+
+use crate::authenticator::Authenticator;
+
+impl Authenticator {
+    /// Returns what the sources say about the owner of a locally led account, who uses self-service from this address.
+    ///
+    /// # Errors
+    /// If the source or storage is unavailable.
+    pub fn source_login(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+    ) -> BoxFuture<'_, Result<SourceLogin, StoreError>> {
+        Box::pin(async move {
+            let account = self.store.read_account(account, tables::account).await?;
+            let query = IdentityQuery {
+                name: account.address.clone(),
+                protocol: Protocols::SELF_SERVICE,
+                secure: true,
+            };
+            let (profile, password_at) = match self
+                .provisioner
+                .look_up_in_sources(&query, Some(&account))
+                .await?
+            {
+                Some(known) if known.profile.is_none() => return Ok(SourceLogin::default()),
+                Some(known) => (known.profile, known.password_at),
+                // The source may know the user's login name only, and their address for mail.
+                None if sasl::are_at_source(&account.credentials) => {
+                    let recipient = self.provisioner.find_recipient(&account.address, Some(&account));
+                    (recipient.await?, PasswordLocation::Source)
+                }
+                None => return Ok(SourceLogin::default()),
+            };
+            let is_admitted = profile.is_some_and(|profile| {
+                let restrictions = &profile.restrictions;
+                !profile.conflicts_with(&account)
+                    && restrictions.locked_by.is_none()
+                    && restrictions.rules.check(Protocols::SELF_SERVICE, client).is_ok()
+            });
+            let hash_digest = match password_at {
+                PasswordLocation::Local(verifiers) => {
+                    Some(self.decoy.read().digest_of(account.id, &verifiers))
+                }
+                PasswordLocation::Source => None,
+            };
+            Ok(SourceLogin {
+                is_known: true,
+                is_refused: !is_admitted,
+                hash_digest: hash_digest.map(|digest| Bytes::copy_from_slice(&digest)),
+            })
+        })
+    }
+}

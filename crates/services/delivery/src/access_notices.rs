@@ -1,0 +1,96 @@
+//! Tells owners of a new app password or forward that was set up with their login, because that may be stolen.
+
+use std::time::Duration;
+
+use account_store::tables;
+use futures::future::BoxFuture;
+use mailstore::command::{AccountCommand, Command};
+use mailstore::forwarding::ForwardingCommand;
+use mailstore::login::LoginChange;
+use mailstore::script::TrackingKey;
+use mailstore::support::{Attribution, Party};
+use mailstore::target::BoundTargets;
+use mailstore::{AccountId, RequestId, StoreError};
+
+use crate::owner_notices::{OwnerNotice, OwnerNotifier};
+
+/// For how long a repetition of the same request causes no second notice.
+const REPETITION_MAX: Duration = Duration::from_hours(1);
+const ADVICE: &str = "If that was you, there is nothing to do.\n\nOtherwise somebody else can use your account, and a new password does \
+    not end this. Open the page of your account and choose \"Somebody is using my account\", or ask your help desk to secure it.";
+
+/// The notice of one change.
+pub struct AccessNotice {
+    subject: &'static str,
+    text: String,
+}
+
+impl AccessNotice {
+    /// Returns the notice that a command calls for, if any.
+    #[must_use]
+    pub fn of(command: &Command, by: &Attribution) -> Option<Self> {
+        let actor = by.actor.as_ref().filter(|actor| actor.party() == Party::Owner)?;
+        let Command::Account(command) = command else {
+            return None;
+        };
+        let (subject, change) = match command {
+            AccountCommand::ChangeLogin(LoginChange::AddAppPassword(new)) => (
+                "An app password was added to your account",
+                format!(
+                    "The app password \"{}\" was added to your account",
+                    new.name.as_str()
+                ),
+            ),
+            AccountCommand::Forwarding(ForwardingCommand::SetForward(forward)) => {
+                forwarded(&forward.targets)?
+            }
+            AccountCommand::Forwarding(ForwardingCommand::ChangeForward { change, .. }) => {
+                forwarded(&change.added)?
+            }
+            _ => return None,
+        };
+        let origin = match actor.address.as_str() {
+            "" => String::new(),
+            address => format!(", from the IP address {address}"),
+        };
+        let text = format!("{change}{origin}.\n\n{ADVICE}");
+        Some(Self { subject, text })
+    }
+}
+
+fn forwarded(targets: &BoundTargets) -> Option<(&'static str, String)> {
+    let addresses = Vec::from_iter(targets.iter().map(|target| target.address.as_str()));
+    let change = format!("A forward of your mail to {} was set up", addresses.join(", "));
+    (!addresses.is_empty()).then_some(("Your mail is now forwarded", change))
+}
+
+/// Stores those notices.
+pub struct AccessNotices(pub(crate) OwnerNotifier);
+
+impl AccessNotices {
+    /// Stores the notice of a request in INBOX, once, past filters, forwards and the quota.
+    ///
+    /// # Errors
+    /// If it could not be stored.
+    pub fn store(
+        &self,
+        account: AccountId,
+        request: RequestId,
+        notice: AccessNotice,
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let notifier = &self.0;
+            let address = notifier
+                .store
+                .read_account(account, tables::account)
+                .await?
+                .address;
+            let notice = OwnerNotice {
+                bytes: notifier.compose_notice(&address, (notice.subject, &notice.text)),
+                about: TrackingKey::of(&[b"new access", &request.session.0, &request.sequence.to_be_bytes()]),
+                pause: REPETITION_MAX,
+            };
+            notifier.notify_owner(account, notice).await.map(drop)
+        })
+    }
+}
