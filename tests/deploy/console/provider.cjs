@@ -13,7 +13,9 @@ async function interact(provider, request, response) {
   if (!accountId) return response.setHeader("content-type", "text/html").end('<form><input name="name" aria-label="Who"></form>');
   const grant = new provider.Grant({ accountId, clientId: params.client_id });
   grant.addOIDCScope(params.scope);
-  await provider.interactionFinished(request, response, { login: { accountId }, consent: { grantId: await grant.save() } });
+  // Unless the client insists on a new login, a user whose name begins with "early" has logged in an hour ago.
+  const ts = Math.floor(Date.now() / 1000) - (accountId.startsWith("early") && params.prompt !== "login" ? 3600 : 0);
+  await provider.interactionFinished(request, response, { login: { accountId, ts }, consent: { grantId: await grant.save() } });
 }
 
 async function listening() {

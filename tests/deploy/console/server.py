@@ -58,6 +58,19 @@ class Server:
             method, f"{self.origin}/v1{path}", json=body, headers=headers, verify=self.trusted, timeout=60
         )
 
+    def with_ticket(self, ticket: str, method: str, path: str, body: object = None) -> requests.Response:
+        """Calls the REST API as a console does."""
+        headers = {"authorization": f"Ticket {ticket}"}
+        return requests.request(
+            method, f"{self.origin}/v1{path}", json=body, headers=headers, verify=self.trusted, timeout=60
+        )
+
+    def guess_password(self, address: str, client: str) -> None:
+        """Fails to log in from behind the trusted proxy."""
+        headers, guess = {"x-forwarded-for": client}, (address, "a guess")
+        response = requests.get(f"{self.origin}/v1/me", auth=guess, headers=headers, verify=self.trusted, timeout=60)
+        assert response.status_code == 401
+
     def call(self, method: str, path: str, body: object = None) -> Any:
         """Makes a call that must succeed, as a site administrator."""
         response = self.request(self.site_token, method, path, body)

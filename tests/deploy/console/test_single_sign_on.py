@@ -64,6 +64,40 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
         visitor.press("Log out")
 
 
+def test_earlier_sign_on_is_repeated_before_a_lasting_change(visitor: Visitor, server: Server, domain: str) -> None:
+    """Case 290."""
+    user = server.add_account(f"early@{domain}")
+    visitor.open("/me/devices")
+    sign_on(visitor, user)
+    visitor.sees("App passwords")
+    for method, path, body, expected in (
+        ("PUT", "forward", {"targets": ["thief@example.net"], "keep_copy": True}, 403),
+        ("PATCH", "forward", {"add": ["thief@example.net"]}, 403),
+        ("PATCH", "forward", {"remove": ["thief@example.net"]}, 204),
+        ("PUT", "vacation", {"text": "Away."}, 204),
+    ):
+        assert server.with_ticket(visitor.ticket(), method, f"/me/{path}", body).status_code == expected
+    visitor.press("Add app password")
+    visitor.dialog.get_by_label("Name", exact=True).fill("phone")
+    visitor.page.keyboard.press("Enter")
+    with visitor.page.context.expect_page() as opened:
+        visitor.page.get_by_role("button", name="Use single sign-on").click()
+    authenticate(Visitor(opened.value, visitor.origin), user)
+    expect(visitor.page.get_by_role("dialog", name="App password for phone")).to_be_visible()
+    with server.imap(user, visitor.take_code()) as imap:
+        imap.select()
+        assert imap.search(None, "SUBJECT", '"app password"')[1] == [b"1"]
+
+
+def test_earlier_sign_on_of_staff_issues_no_token(visitor: Visitor, server: Server, domain: str) -> None:
+    server.token(domain, "site-admin", "--issuer", server.issuer, "--subject", f"early-{domain}")
+    visitor.open("/tokens")
+    sign_on(visitor, f"early-{domain}")
+    visitor.sees("Issue token")
+    refusal = server.with_ticket(visitor.ticket(), "POST", "/tokens", {"name": "spare", "role": "site-admin"})
+    assert (refusal.status_code, refusal.json()["code"]) == (403, "login_too_old")
+
+
 def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, server: Server, anna: str) -> None:
     # Chromium would not let a page from an intercepted response reach loopback.
     visitor.page.add_init_script(

@@ -47,7 +47,7 @@ async function summaryCard(account) {
       [t`Forwarded to`]: await forwardTargets(account),
       [t`Last login`]: day(account.last_login),
       [t`Logins from`]: account.networks.join(", ") || t`Any network`,
-      [t`Password`]: account.from_source && t`Held by the site's directory; change it there`,
+      [t`Password`]: passwordElsewhere(account),
       [t`Created`]: day(account.created),
     }),
   );
@@ -55,7 +55,8 @@ async function summaryCard(account) {
 
 /** @param {Account} account */
 async function overviewTab(account) {
-  return loaded(box("columns", await summaryCard(account), protocolsCard(account)), may("support") && loginsCard(account));
+  const summary = box("columns", await summaryCard(account), protocolsCard(account));
+  return loaded(summary, exitsCard(account), may("support") && loginsCard(account));
 }
 
 /** @param {Account} account */
@@ -87,7 +88,7 @@ async function foldersTab(account) {
 function accountActions(account) {
   return (
     may("support") && [
-      !account.from_source && button(t`Reset password`, () => resetPassword(account)),
+      !passwordElsewhere(account) && button(t`Reset password`, () => resetPassword(account)),
       button(t`Secure account`, () => secureAccount(account), "problem"),
     ]
   );
@@ -97,6 +98,7 @@ function accountActions(account) {
 async function accountScreen(id) {
   /** @type {Account} */
   const account = await get(accountPath({ id }));
+  account.inventory = await inventoryOf(account);
   const tabs = await tabbed(accountPath(account), account, {
     overview: [t`Overview`, overviewTab],
     folders: may("support") && [t`Folders`, foldersTab],

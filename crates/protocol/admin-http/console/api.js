@@ -130,10 +130,13 @@ function checkCurrent(login) {
 async function call(method, path, body) {
   const login = current.login;
   checkCurrent(login);
-  const result = await send({ authorization: `Ticket ${login.ticket}` }, method, `/v1${path}`, body).catch((error) => {
-    if (error.code === "login_ended" && login.ticket === current.login?.ticket) logOut(error);
-    throw error;
-  });
+  const attempt = (/** @type {string} */ authorization) => send({ authorization }, method, `/v1${path}`, body);
+  const result = await attempt(`Ticket ${login.ticket}`)
+    .catch((error) => (error.code === "login_too_old" ? confirmLogin(login).then(attempt) : Promise.reject(error)))
+    .catch((error) => {
+      if (error.code === "login_ended" && login.ticket === current.login?.ticket) logOut(error);
+      throw error;
+    });
   checkCurrent(login);
   return result;
 }

@@ -1,4 +1,4 @@
-// What happened to an account: its history and its recent logins.
+// What happened to an account.
 
 /** The kinds of items with their labels, by the choices of the filter. @type {Record<string, Record<string, string>>} */
 const HISTORY_GROUPS = {
@@ -124,16 +124,4 @@ async function historyList(account) {
 /** @param {Account} account */
 async function historyTab(account) {
   return card(t`History`, null, historyFilter(account), await historyList(account).catch(errorNotice));
-}
-
-/** @param {Account} account */
-async function loginsCard(account) {
-  /** @type {HistoryPage} */
-  const page = await get(accountPath(account, "history"), { kind: "login,login_failed", limit: "5" });
-  return card(
-    t`Recent logins`,
-    link(withQuery(accountPath(account, "history"), { show: "logins" }), t`All logins`),
-    table(page.items, t`No login is recorded.`, historyCells),
-    isOwner() && hint(t`Failed logins by strangers are common. If a successful one was not yours, secure your account.`),
-  );
 }

@@ -17,7 +17,7 @@ async function followDemoLink() {
   const { path, query } = route();
   if (!query.token) return;
   history.replaceState(null, "", `#${path}`);
-  if (SITE.isDemo) await logIn(authorizationOf({ token: query.token }), false);
+  if (SITE.isDemo) await logIn(authorizationOf({ token: query.token }), { isOwner: false });
 }
 
 function loginFields() {
@@ -36,7 +36,8 @@ function loginScreen() {
   const fail = (/** @type {unknown} */ error) => fill(failure, errorNotice(error));
   const submit = element("button", { class: "primary" }, t`Log in`);
   const form = element("form", { class: "stack" }, loginFields(), failure, submit);
-  onSubmit(form, (values) => whileBusy(submit, () => logIn(authorizationOf(values)).then(render)).catch(fail));
+  const enter = (/** @type {Values} */ values) => logIn(authorizationOf(values), { user: values.address }).then(render);
+  onSubmit(form, (values) => whileBusy(submit, () => enter(values)).catch(fail));
   const tabs = [
     { path: "/me", label: t`My account` },
     { path: "/staff", label: t`Staff` },

@@ -114,11 +114,12 @@ async function start() {
   if (SITE.logo) document.querySelector("link[rel=icon]")?.setAttribute("href", SITE.logo);
   showBanner();
   const response = new URLSearchParams(location.search);
-  if (SITE.provider && response.has("state")) {
-    await returnFromProvider(SITE.provider, response).catch((error) => {
-      current.failure = error;
-    });
-  }
+  const fail = (/** @type {unknown} */ error) => {
+    current.failure = error;
+  };
+  if (SITE.provider && response.has("state")) await returnFromProvider(SITE.provider, response).catch(fail);
+  if (SITE.provider)
+    await signOnForOpener(SITE.provider, response.has("state")).catch((error) => tell(t`That did not work`, errorNotice(error)));
   window.addEventListener("hashchange", () => {
     closeDialogs();
     render();

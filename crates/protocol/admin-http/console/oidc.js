@@ -109,7 +109,7 @@ function nonceOf(token) {
 async function returnFromProvider(provider, response) {
   const token = await redeemCode(provider, response);
   try {
-    await logIn(`Bearer ${token}`);
+    await logIn(`Bearer ${token}`, { isSignOn: true });
     localStorage.removeItem(MUST_AUTHENTICATE);
   } catch (error) {
     const hasAuthenticated = localStorage.getItem(MUST_AUTHENTICATE);

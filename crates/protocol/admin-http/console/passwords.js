@@ -1,5 +1,26 @@
 // Passwords and app passwords, and securing a stolen account.
 
+/** Says where the password is, unless it is here. @param {Account} account */
+function passwordElsewhere(account) {
+  const inventory = knownInventory(account);
+  if (account.from_source) return t`Held by the site's directory; change it there`;
+  if (inventory?.external_password) return t`Held by the old server; change it there`;
+  return Boolean(inventory?.no_password) && t`None; the user logs in by other means, such as single sign-on`;
+}
+
+/** Returns what to do before securing an account that gets no new password here. @param {Inventory} inventory */
+function securingElsewhere({ external_password, no_password }) {
+  if (external_password)
+    return notice("warning", t`Another system holds the password. Change it there first, or the intruder can log in again.`);
+  return (
+    no_password &&
+    notice(
+      "warning",
+      t`This account has no password here. Change the one at the identity provider first, or the intruder can log in again.`,
+    )
+  );
+}
+
 function suggestedPassword() {
   return field(t`New password`, "password", { value: randomCode(4) }, t`This one is random. You can type another.`);
 }
@@ -14,7 +35,7 @@ function resetPassword(account) {
   ask({
     title: t`Reset the password of ${account.address}?`,
     text: t`The old password stops working, and sessions end. App passwords, forwards and filters stay: if the account was stolen, secure it instead.`,
-    fields: suggestedPassword(),
+    fields: [scheduledNotice(account), suggestedPassword()],
     verb: t`Reset password`,
     isDestructive: true,
     action: async ({ password }) => {
@@ -37,14 +58,10 @@ function disabledList(disabled) {
 async function secureAccount(account) {
   /** @type {Inventory} */
   const inventory = await get(accountPath(account, "inventory"));
-  const external = notice(
-    "warning",
-    t`Another system holds the password. Change it there first, or the intruder can log in again.`,
-  );
   ask({
     title: t`Secure ${account.address}?`,
     text: t`This ends all sessions, and disables whatever an intruder could have left behind. It deletes no mail and no filter script.`,
-    fields: [inventory.external_password ? external : suggestedPassword(), ...inventoryList(inventory)],
+    fields: [securingElsewhere(inventory) || suggestedPassword(), ...inventoryList(inventory)],
     verb: t`Secure account`,
     isDestructive: true,
     action: async ({ password }) => {

@@ -102,6 +102,10 @@ async function forwardCard(account, scripts) {
       [t`To`]: targets.map((address) => box("row", address, targetState(forward, address))),
       [t`Local copy`]: forward.keep_copy ? t`Kept in this account` : badge("warning", t`None is kept`),
     }),
+    Boolean(forward.pending?.length || forward.inactive?.length) &&
+      hint(
+        t`A marked address gets no mail, even if somebody is given it later. Check its spelling. To forward to its new holder, remove it, save, and add it again.`,
+      ),
     scriptNotices(scripts, forwardingEffect),
   );
 }

@@ -1,6 +1,6 @@
 // Keeps the login through a reload and in all tabs. The browser stores only the server's ticket, which expires.
 
-/** @typedef {{ticket: string, isOwner: boolean}} StoredTicket */
+/** @typedef {{ticket: string, isOwner: boolean, isSignOn?: boolean, user?: string}} StoredTicket */
 
 const TICKET_KEY = `facteur.ticket ${BASE_URL}`;
 
@@ -23,20 +23,34 @@ function storeTicket(stored) {
   }
 }
 
-/** Asks whose ticket it is, and makes that the login. @param {StoredTicket} stored */
-async function useTicket({ ticket, isOwner }) {
+/** Asks whose ticket it is. @param {StoredTicket} stored */
+async function holderOf({ ticket, isOwner }) {
   /** @type {Account | Token} */
   const caller = await send({ authorization: `Ticket ${ticket}` }, "GET", isOwner ? "/v1/me" : "/v1/whoami");
-  const { name, role, domains } = "role" in caller ? caller : { name: caller.address, role: "owner", domains: [] };
-  current.login = { ticket, name, role, domains };
+  return "role" in caller ? caller : { name: caller.address, role: "owner", domains: [] };
+}
+
+/** Makes a ticket the login. @param {StoredTicket} stored */
+async function useTicket(stored) {
+  const { name, role, domains } = await holderOf(stored);
+  current.login = { ticket: stored.ticket, name, role, domains };
   current.failure = null;
 }
 
-/** Exchanges credentials for a ticket, and forgets them. @param {string} authorization @param {boolean} isOwner */
-async function logIn(authorization, isOwner = wantsOwnAccount()) {
+/** @param {string} authorization @param {boolean} isOwner @returns {Promise<StoredTicket>} */
+async function newTicket(authorization, isOwner) {
   const { ticket } = await send({ authorization }, "POST", isOwner ? "/v1/me/ticket" : "/v1/ticket");
-  await useTicket({ ticket, isOwner });
-  storeTicket({ ticket, isOwner });
+  return { ticket, isOwner };
+}
+
+/**
+ * Exchanges credentials for a ticket, and forgets them.
+ * @param {string} authorization @param {Partial<StoredTicket>} means How to confirm the login later.
+ */
+async function logIn(authorization, { isOwner = wantsOwnAccount(), ...means }) {
+  const stored = { ...means, ...(await newTicket(authorization, isOwner)) };
+  await useTicket(stored);
+  storeTicket(stored);
 }
 
 /** Continues the login of another tab, or of this one before a reload. An outage does not end it. */
@@ -75,7 +89,7 @@ function dropLogin() {
 }
 
 function followOtherTabs() {
-  const follow = () => storedTicket()?.ticket !== current.login?.ticket && dropLogin();
+  const follow = () => storedTicket()?.ticket !== current.login?.ticket && (confirmation.adopt ?? dropLogin)();
   window.addEventListener("storage", ({ key }) => [null, TICKET_KEY].includes(key) && follow());
   // A page in the back/forward cache gets no events.
   window.addEventListener("pageshow", ({ persisted }) => persisted && follow());

@@ -7,7 +7,8 @@
 /**
  * @typedef {{id: string, address: string, state: "active" | "suspended" | "removed", suspended_by_domain: boolean,
  *   aliases: string[], quota: Quota, usage: Usage, created: string, last_login: string?, from_source: boolean,
- *   protocols: Record<string, boolean>, networks: string[], temporary_password: boolean, purge_after: string?}} Account
+ *   protocols: Record<string, boolean>, networks: string[], temporary_password: boolean, purge_after: string?,
+ *   inventory?: Inventory | Error | null}} Account The screen adds the inventory.
  */
 /**
  * @typedef {{name: string, default_quota: Quota, accounts_max: number?, assigned_bytes_max: number?, suspended: boolean,
@@ -28,7 +29,7 @@
  */
 /**
  * @typedef {{items: InventoryItem[], omitted: number, external_password: boolean, recipients_per_hour: number?,
- *   secured: string?}} Inventory
+ *   secured: string?, no_password?: boolean, scheduled_messages?: number}} Inventory
  */
 /**
  * @typedef {{party: string?, name: string?, protocol: string?, address: string?, program: string?,

@@ -39,17 +39,17 @@ function passwordChange({ old, password, repeated }) {
 
 /** The change has ended the ticket. If no new one can be had, the login screen still reports the success. @param {Account} account @param {string} [password] */
 async function logInAgain({ address }, password) {
-  const renewed = password ? logIn(basic(address, password), true) : Promise.reject();
+  const renewed = password ? logIn(basic(address, password), { isOwner: true }) : Promise.reject();
   await renewed.catch(() => logOut(new Error(t`The change was made. Log in again.`)));
 }
 
 /** @param {Account} account */
 function passwordTask(account) {
-  if (account.from_source)
+  if (passwordElsewhere(account))
     return notice("", t`Your password is managed elsewhere, so you cannot change it here.`, " ", helpLink(t`Get help`));
   const form = actionForm({
     text: t`Your mail programs will ask for the new password. App passwords stay valid.`,
-    fields: newPasswordFields(account),
+    fields: [scheduledNotice(account), ...newPasswordFields(account)],
     verb: t`Change password`,
     action: async (values) => {
       await send({}, "POST", "/v1/me/password", { username: account.address, ...passwordChange(values) });
@@ -74,11 +74,14 @@ function serversCard(account) {
     [t`Port`]: String(server.port),
     [t`Security`]: server.starttls ? "STARTTLS" : "SSL/TLS",
   }));
+  const password = knownInventory(account)?.no_password
+    ? t`An app password, which you add below`
+    : t`Your password, or an app password`;
   return card(
     t`Settings for your mail program`,
     null,
     paragraph(t`Add an account in the program, and enter your address and password. If it asks for more, use these settings.`),
-    facts({ [t`User name`]: element("code", {}, account.address), [t`Password`]: t`Your password, or an app password` }),
+    facts({ [t`User name`]: element("code", {}, account.address), [t`Password`]: password }),
     list,
   );
 }
@@ -89,20 +92,17 @@ function deviceTask(account) {
 }
 
 /** @param {Account} account @param {Inventory} inventory */
-function secureOwnAccount(account, { external_password }) {
-  const external = notice(
-    "warning",
-    t`Another system holds the password. Change it there first, or the intruder can log in again.`,
-  );
+function secureOwnAccount(account, inventory) {
+  const elsewhere = securingElsewhere(inventory);
   ask({
     title: t`Lock everybody else out?`,
     text: t`All devices are logged out. Forwards, automatic replies, filters, shared folders and app passwords stop working, yours too. No mail is deleted.`,
-    fields: external_password ? external : newPasswordFields(account),
+    fields: elsewhere || newPasswordFields(account),
     verb: t`Secure my account`,
     isDestructive: true,
     action: async (values) => {
       /** @type {Inventory} */
-      const disabled = await call("POST", "/me/secure", external_password ? {} : passwordChange(values));
+      const disabled = await call("POST", "/me/secure", elsewhere ? {} : passwordChange(values));
       await logInAgain(account, values.password);
       const next = paragraph(
         t`Enter the new password on your own devices. If you used the old one elsewhere, change it there too.`,
@@ -130,7 +130,8 @@ async function securityTask(account) {
 /** @param {Account} account */
 async function tasksScreen(account) {
   const { usage, quota } = account;
-  const tasks = Object.entries(TASKS).map(([name, { title, summary }]) =>
+  const offered = Object.entries(TASKS).filter(([name]) => name !== "password" || !passwordElsewhere(account));
+  const tasks = offered.map(([name, { title, summary }]) =>
     element("a", { href: `#/me/${name}` }, element("strong", {}, title), aside(summary)),
   );
   return [
@@ -141,7 +142,9 @@ async function tasksScreen(account) {
       [t`Forwarded to`]: await forwardTargets(account),
     }),
     ...accountWarnings(account),
+    exitsCard(account),
     element("nav", { class: "tasks", "aria-label": t`Tasks` }, tasks),
+    await loginsCard(account).catch(errorNotice),
   ];
 }
 
@@ -149,6 +152,7 @@ async function tasksScreen(account) {
 async function userScreen(name) {
   /** @type {Account} */
   const account = await get("/me");
+  account.inventory = await inventoryOf(account);
   if (!Object.hasOwn(TASKS, name)) return tasksScreen(account);
   const { title, view } = TASKS[name];
   const back = element("nav", { "aria-label": t`Breadcrumbs` }, link("/me", t`My account`), ` (${account.address})`);

@@ -103,3 +103,25 @@ impl Watch {
         since.elapsed() < TOKEN_LIFETIME
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Case 295.
+    #[tokio::test(start_paused = true)]
+    async fn failed_lookups_are_tolerated_as_long_as_a_token_lasts() {
+        let (mut watch, master) = (
+            Watch::default(),
+            Address::parse("admin@example.org").expect("an address"),
+        );
+        for (wait, is_tolerated) in [
+            (Duration::ZERO, true),
+            (TOKEN_LIFETIME - POLL_INTERVAL, true),
+            (POLL_INTERVAL, false),
+        ] {
+            tokio::time::advance(wait).await;
+            assert_eq!(watch.tolerates(&master, &StoreError::Overloaded), is_tolerated);
+        }
+    }
+}

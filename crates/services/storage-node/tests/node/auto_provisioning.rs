@@ -33,6 +33,8 @@ const JOHN: &str = "john.doe@example.org";
 #[derive(Default)]
 pub(crate) struct FakeSource {
     pub(crate) users: Mutex<BTreeMap<&'static str, UserProfile>>,
+    /// The hashes of the users for whom it shows one.
+    pub(crate) hashes: Mutex<BTreeMap<&'static str, String>>,
     pub(crate) is_unreachable: Mutex<bool>,
 }
 
@@ -66,8 +68,10 @@ impl IdentitySource for FakeSource {
             return Err(AuthError::SourceUnavailable { detail });
         }
         let profile = self.users.lock().get(inquiry.name.as_str()).cloned();
+        let hash = self.hashes.lock().get(inquiry.name.as_str()).cloned();
+        let verifiers = hash.map(|hash| sasl::Verifiers::import(&hash).expect("a hash"));
         Ok(profile.map(|profile| KnownUser {
-            password_at: PasswordLocation::Source,
+            password_at: verifiers.map_or(PasswordLocation::Source, PasswordLocation::Local),
             profile: Some(profile),
         }))
     }

@@ -1,5 +1,6 @@
 //! The tools of a help desk. `customer_model::thief` covers stolen accounts.
 
+mod access;
 mod history;
 mod removal;
 mod sending;

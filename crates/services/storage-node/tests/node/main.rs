@@ -69,6 +69,7 @@ mod slots_fixture;
 mod sorting;
 mod space;
 mod spam_training;
+mod standing;
 mod summary_pages;
 mod support;
 mod targets;

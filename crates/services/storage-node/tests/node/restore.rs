@@ -4,6 +4,7 @@ mod cost;
 mod domains;
 mod history;
 mod identity;
+mod logins;
 mod offloaded;
 mod removed;
 mod repeated;
@@ -72,6 +73,20 @@ impl Site {
         bucket: Option<&SimBucket>,
         needs_backup: bool,
     ) -> Self {
+        Self::boot_adjusted(number, directory, bucket, |world| {
+            if let Some(offload) = &mut world.machine_mut("node-1").options.node.offload {
+                offload.needs_backup = needs_backup;
+            }
+        })
+        .await
+    }
+
+    async fn boot_adjusted(
+        number: u8,
+        directory: Arc<TempDir>,
+        bucket: Option<&SimBucket>,
+        adjust: impl FnOnce(&mut World),
+    ) -> Self {
         let mut world = World::new(&WorldOptions {
             groups: 2,
             has_topology: bucket.is_some(),
@@ -81,10 +96,9 @@ impl Site {
         world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         if let Some(bucket) = bucket {
-            let options = &mut world.machine_mut("node-1").options;
-            crate::offload::enable(options, bucket);
-            options.node.offload.as_mut().expect("enabled").needs_backup = needs_backup;
+            crate::offload::enable(&mut world.machine_mut("node-1").options, bucket);
         }
+        adjust(&mut world);
         world.boot_all().await.expect("the node boots");
         if bucket.is_some() {
             crate::offload::claimed(&world).await;

@@ -575,3 +575,42 @@ async fn unreachable_target_is_live() {
     let bound = members.first().and_then(Target::account);
     assert!(bound.is_some() && found[0].reach.account() == bound, "{found:?}");
 }
+
+/// Case 291.
+#[tokio::test(start_paused = true)]
+async fn forward_never_goes_to_a_later_customer() {
+    let mut office = Office::new().await;
+    let (owner, anna) = (office.router.acting_for(Agent::Owner), by_address(ANNA));
+    let to = |addresses| Forward {
+        targets: targets(addresses),
+        keeps_copy: false,
+    };
+    let refusal = owner
+        .forward_set(&anna, to(&[BEN, ANNE]))
+        .await
+        .expect_err("refused");
+    assert!(refusal.to_string().contains("does not exist"), "{refusal}");
+    let change = TargetChange {
+        added: targets(&[ANNE]),
+        ..TargetChange::default()
+    };
+    assert_eq!(owner.forward_change(&anna, change, None).await, Err(refusal));
+
+    forward(&office, ANNA, &[ANNE], false).await.expect("staff may");
+    assert_eq!(
+        owner.forward_set(&anna, to(&[ANNE])).await,
+        Ok(()),
+        "it is not new"
+    );
+    office
+        .router
+        .alias_add(&by_address(BEN), address("*@example.org"))
+        .await
+        .expect("a catch-all");
+    office.send("A", &[ANNA]).await;
+    assert_eq!(office.stored(&[ANNA, BEN]).await, [0, 1]);
+    office.join(ANNE).await;
+    office.send("B", &[ANNA]).await;
+    assert_eq!(office.stored(&[ANNA, BEN, ANNE]).await, [1, 1, 0]);
+    assert_eq!(office.listed(ANNA).await, ["", "", ANNE]);
+}

@@ -275,6 +275,15 @@ impl Model<'_> {
         let mut people = self.people.clone();
         let mut is_due = false;
         for person in people.values_mut().filter(|person| person.state == State::Active) {
+            if !person.is_team {
+                // A forward's pending target is orphaned instead.
+                let (own, before) = (domain_of(&person.address), person.targets.len());
+                let is_taken = |address: &str| domain_of(address) == own && self.holder(address).is_some();
+                person
+                    .targets
+                    .retain(|(address, bound)| bound.is_some() || !is_taken(address));
+                is_due |= person.targets.len() < before;
+            }
             for (address, bound) in person.targets.iter_mut().filter(|(_, bound)| bound.is_none()) {
                 *bound = self
                     .holder(address)

@@ -156,6 +156,38 @@ async fn budget_is_charged_when_mail_is_due() {
     assert_eq!(site.smarthost.taken().len(), 3);
 }
 
+/// Case 294.
+#[tokio::test(start_paused = true)]
+async fn scheduled_mail_has_the_recipients_of_four_hours_at_most() {
+    let mut site = Site::new(1).await;
+    let (router, demo) = (site.world.router(), by_address(DEMO));
+    until("a limit", async || {
+        router.account_set_sending_limit(&demo, Some(2)).await.ok()
+    })
+    .await;
+    let mut ids = Vec::new();
+    for _ in 0..4 {
+        ids.push(site.user.schedule(&["ada", "bob"], 7200).await);
+    }
+    let later = json!({ "HOLDFOR": "7200" });
+    let refused = site.user.offer(&["eve"], later.clone()).await["notCreated"]["s"].take();
+    assert!(
+        text(&refused["description"]).contains("too many recipients"),
+        "{refused}"
+    );
+    assert_eq!(
+        router
+            .account_inventory(&demo)
+            .await
+            .expect("an inventory")
+            .scheduled_messages,
+        4
+    );
+    assert!(site.user.offer(&["eve"], Value::Null).await["created"].is_object());
+    site.user.cancel(&ids[0]).await;
+    assert!(site.user.offer(&["eve"], later).await["created"].is_object());
+}
+
 #[tokio::test(start_paused = true)]
 async fn scheduled_mail_takes_no_more_space_than_the_quota() {
     let mut site = Site::new(1).await;
