@@ -81,6 +81,13 @@ pub enum SupportCommand {
     RestoreSecured(Timestamp),
     /// Ends all sessions, as a new password does. It needs feature level 14.
     EndSessions,
+    /// Keeps the logins that had ended from going on in a restored account. Neither value is lowered. It needs feature level 15.
+    RestoreAccess {
+        /// A version that no login has.
+        credentials_version: u64,
+        /// [`Safeguards::access_changed`] of the saved account.
+        access_changed: Option<Timestamp>,
+    },
 }
 
 /// What limits the use of an account by someone who has, or had, its password.

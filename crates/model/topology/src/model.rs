@@ -82,8 +82,9 @@ impl FeatureLevel {
     pub const CONSOLE: Self = Self::PLACEMENT;
     /// Adds slot moves that copy only the changed rows, and splits that give up a slot or their new group.
     pub const UNATTENDED_SPLITS: Self = Self(15);
-    /// Also adds tickets of the console that carry the time of their login, and follow the identity source.
-    pub const DATED_TICKETS: Self = Self::UNATTENDED_SPLITS;
+    /// Also adds tickets of the console that carry the time of their login and follow the identity source, and restores that end
+    /// all earlier logins.
+    pub const STANDING: Self = Self::UNATTENDED_SPLITS;
     /// The highest level that this version supports. It is the level of version 0.5.0.
     pub const NEWEST: Self = Self::UNATTENDED_SPLITS;
 }

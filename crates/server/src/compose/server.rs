@@ -177,7 +177,8 @@ impl Server {
 
     /// Waits for a task to fail, which ends the process.
     pub async fn failed(&mut self) -> Failure {
-        self.tasks.failed().await
+        let failure = self.tasks.failed().await;
+        self.presence().explain(failure).await
     }
 
     /// Ends all tasks at once, after a failure.

@@ -232,6 +232,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
 fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
     match command {
         SupportCommand::EndSessions => FeatureLevel::CONSOLE,
+        SupportCommand::RestoreAccess { .. } => FeatureLevel::STANDING,
         SupportCommand::Secure { .. }
         | SupportCommand::SetSendingLimit(_)
         | SupportCommand::ReportSendingLimit

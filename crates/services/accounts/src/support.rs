@@ -123,7 +123,7 @@ impl SupportAdministration for AccountRouter {
 #[async_trait]
 impl SourceLogins for AccountRouter {
     async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
-        match self.check_finalized(FeatureLevel::DATED_TICKETS) {
+        match self.check_finalized(FeatureLevel::STANDING) {
             Err(error) if error == NOT_FINALIZED => return Ok(SourceLogin::default()),
             checked => checked?,
         }

@@ -469,6 +469,7 @@ impl Restorer {
             self.add_origins(target, saved).await?;
             self.add_extras(target, saved).await?;
         }
+        self.end_earlier_logins(target, saved).await?;
         if let Some(existing) = existing.filter(|existing| existing.id != saved.id)
             && self.keeps_id(saved, &existing.address)
         {

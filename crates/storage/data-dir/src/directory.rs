@@ -168,6 +168,22 @@ impl Presence {
         }
     }
 
+    /// Returns the loss of the directory if that has caused an I/O failure, and otherwise the failure.
+    pub async fn explain(self: Arc<Self>, failure: Failure) -> Failure {
+        if failure.exit() != Exit::Io {
+            return failure;
+        }
+        // The disk may hang, and the process must still exit.
+        let checked = tokio::time::timeout(
+            PRESENCE_INTERVAL,
+            tokio::task::spawn_blocking(move || self.check()),
+        );
+        match checked.await {
+            Ok(Ok(Err(gone))) => gone,
+            Ok(Ok(Ok(())) | Err(_)) | Err(_) => failure,
+        }
+    }
+
     /// Detects entries that were removed, moved, unmounted or hidden by another mount. Open files survive all of these,
     /// so nothing else would notice until a new file is created. Blocks.
     ///

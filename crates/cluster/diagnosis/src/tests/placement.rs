@@ -152,9 +152,17 @@ fn large_group_is_a_problem_unless_it_will_split() {
 
 #[test]
 fn split_that_waits_for_room_names_the_garbage_before_a_purchase() {
-    let purchase = problems([105, 105, 105, 400], |state| set_limit(state, true));
-    let garbage = problems([400; 4], |state| {
+    fn wants_split(state: &mut ClusterState) {
+        for report in state.reports.values_mut() {
+            let layout = report.layout.as_mut().expect("a report");
+            layout.live_bytes = 80 * GIB * report.replicas.len() as u64;
+            layout.body_bytes = layout.live_bytes;
+        }
         set_limit(state, true);
+    }
+    let purchase = problems([105, 105, 105, 400], wants_split);
+    let garbage = problems([400; 4], |state| {
+        wants_split(state);
         for report in state.reports.values_mut() {
             report.spare_bytes = Some(50 * GIB);
         }

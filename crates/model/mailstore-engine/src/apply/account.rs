@@ -174,7 +174,7 @@ fn follow_change(work: &mut Workspace<'_>, before: &Profile, command: &AccountCo
     let changes_access = match command {
         AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(_)) => true,
         // Whoever could log in still can, so a client that an MTA has authenticated by itself may go on sending.
-        AccountCommand::Support(SupportCommand::EndSessions) => false,
+        AccountCommand::Support(SupportCommand::EndSessions | SupportCommand::RestoreAccess { .. }) => false,
         _ => work.profile.credentials_version != before.credentials_version,
     };
     if work.has_remedies && changes_access {

@@ -141,6 +141,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
             SupportCommand::ReportSendingLimit
             | SupportCommand::ReleaseQueue
             | SupportCommand::PruneHistory
+            | SupportCommand::RestoreAccess { .. }
             | SupportCommand::EndSessions,
         )
         | AccountCommand::Webhook(_)

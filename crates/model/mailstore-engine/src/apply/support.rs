@@ -46,6 +46,14 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
         SupportCommand::EndSessions => {
             work.profile.credentials_version = work.profile.credentials_version.saturating_add(1);
         }
+        SupportCommand::RestoreAccess {
+            credentials_version,
+            access_changed,
+        } => {
+            let profile = &mut work.profile;
+            profile.credentials_version = profile.credentials_version.max(*credentials_version);
+            profile.safeguards.access_changed = profile.safeguards.access_changed.max(*access_changed);
+        }
         // The history sees every command.
         SupportCommand::PruneHistory => submissions::prune(work)?,
     }

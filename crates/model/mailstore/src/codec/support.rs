@@ -38,6 +38,13 @@ impl From<&SupportCommand> for proto::SupportCommand {
             SupportCommand::PruneHistory => Kind::PruneHistory(proto::Unit {}),
             SupportCommand::RestoreSecured(time) => Kind::RestoreSecured(time.0),
             SupportCommand::EndSessions => Kind::EndSessions(proto::Unit {}),
+            SupportCommand::RestoreAccess {
+                credentials_version,
+                access_changed,
+            } => Kind::RestoreAccess(proto::RestoreAccess {
+                credentials_version,
+                access_changed: access_changed.map(|time| time.0),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -67,6 +74,10 @@ impl TryFrom<proto::SupportCommand> for SupportCommand {
                 Kind::PruneHistory(_) => Self::PruneHistory,
                 Kind::RestoreSecured(time) => Self::RestoreSecured(Timestamp(time)),
                 Kind::EndSessions(_) => Self::EndSessions,
+                Kind::RestoreAccess(access) => Self::RestoreAccess {
+                    credentials_version: access.credentials_version,
+                    access_changed: access.access_changed.map(Timestamp),
+                },
             },
         )
     }

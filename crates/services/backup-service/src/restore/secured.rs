@@ -4,13 +4,16 @@ use account_store::tables;
 use backup::AccountState;
 use mailstore::StoreError;
 use mailstore::account::Credentials;
-use mailstore::command::AccountCommand;
+use mailstore::command::{AccountCommand, Command};
+use mailstore::numbering::LOST_NUMBERS;
 use mailstore::support::SupportCommand;
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use topology::FeatureLevel;
 
 use super::parts::apply_locally;
 use super::target::Target;
+use super::{Restorer, Saved};
 
 pub(super) const SECURED_NOTE: &str =
     "the account was secured later, so it gets no password and nothing of its inventory; set a password";
@@ -19,6 +22,28 @@ pub(super) const UNCHECKED_NOTE: &str =
     "its newest state is not in the backup; if the account was secured later, secure it again";
 
 pub(super) const LEFT_OUT: &str = "left out, because the account was secured later";
+
+impl Restorer {
+    /// Ends the logins from before the restore of an account that keeps its ID. The backup may lack the change that ended one.
+    pub(super) async fn end_earlier_logins(
+        &self,
+        target: &Target,
+        saved: Saved<'_>,
+    ) -> Result<(), StoreError> {
+        if target.id != saved.id || self.service.backups.store.feature_level() < FeatureLevel::STANDING {
+            return Ok(());
+        }
+        let restore = SupportCommand::RestoreAccess {
+            credentials_version: saved
+                .account
+                .credentials_version
+                .saturating_add(LOST_NUMBERS.into()),
+            access_changed: read::safeguards(&saved.state.rows)?.access_changed,
+        };
+        self.change(target, Command::Account(AccountCommand::Support(restore)))
+            .await
+    }
+}
 
 /// Returns whether somebody has secured an account since a saved state of it.
 pub(super) fn is_secured_since(saved: &MemoryRows, present: &Target) -> Result<bool, StoreError> {

@@ -177,7 +177,10 @@ fn pruned_log_leaves_the_last_run_of_the_source_with_the_slot() {
         for number in 0..=4 {
             split.step(number);
         }
+        split.flush(SOURCE).await;
         split.replicas.iter().for_each(|replica| replica.wait(24 * HOUR));
+        // The last log file is never pruned.
+        split.append(SOURCE, "refused");
         split.flush(SOURCE).await;
         split.save(SOURCE).await;
         let retention = Retention {

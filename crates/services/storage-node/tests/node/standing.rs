@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use admin_access::{Ports, TicketUse};
 use backup_service::BackupService;
 use mailstore::login::{AppPasswordName, ProtocolSwitch, Protocols};
@@ -17,7 +18,7 @@ use mailstore::support::SendingVerdict;
 use mailstore::{GroupId, StoreError};
 use sasl::UserProfile;
 use simulation::{World, WorldOptions, login_request};
-use topology::Command;
+use topology::{Command, Topology};
 
 use crate::auto_provisioning::FakeSource;
 use crate::domains::configure;
@@ -129,7 +130,10 @@ fn is_expected_to_go_on(cell: &str, interlude: Option<&str>) -> Option<bool> {
 }
 
 fn user_of(event: Event) -> &'static str {
-    format!("user@{event:?}.example").to_lowercase().leak()
+    match event {
+        Event::DomainSuspension => "user@suspended.example",
+        _ => format!("{event:?}@users.example").to_lowercase().leak(),
+    }
 }
 
 fn master_of(event: Event) -> String {
@@ -153,8 +157,17 @@ pub(crate) fn prepare(world: &mut World, source: &Arc<FakeSource>) {
         .collect();
 }
 
-fn ports(world: &World) -> Arc<Ports> {
+/// Returns a router that knows the feature level, as that of a storage node does.
+fn informed_router(world: &World) -> AccountRouter {
     let router = world.router();
+    if let Some((access, known)) = router.topology().zip(world.topology()) {
+        access.known().learn(Topology::clone(&known));
+    }
+    router
+}
+
+fn ports(world: &World) -> Arc<Ports> {
+    let router = informed_router(world);
     let backups = Arc::new(BackupService::new(&world.first_running().node, router.clone()));
     Arc::new(Ports::new(
         move |agent, by| router.acting_for(agent).attributed_to(by),
@@ -306,7 +319,7 @@ async fn log_in_everyone(world: &World, source: &FakeSource, event: Event) -> Ve
 }
 
 async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]) -> Result<(), StoreError> {
-    let (router, name) = (world.router(), user_of(event));
+    let (router, name) = (informed_router(world), user_of(event));
     let (user, master) = (&by_address(name), &by_address(&master_of(event)));
     let secret = SecretChange::password("another long password");
     match event {
@@ -314,7 +327,7 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
         Event::Securing => drop(router.account_secure(user, Some(secret)).await?),
         Event::Suspension => router.account_suspend(user, true).await?,
         Event::DomainSuspension => {
-            configure(&router, &name["user@".len()..], |settings| {
+            configure(&router, "suspended.example", |settings| {
                 settings.is_suspended = true
             })
             .await?
@@ -337,7 +350,7 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
         Event::Revocation => router.app_password_remove(user, &phone()).await?,
         Event::Rename => {
             router
-                .account_rename(user, address("new@rename.example"), false)
+                .account_rename(user, address("new@users.example"), false)
                 .await?
         }
         Event::MasterPassword => router.account_set_secret(master, secret).await?,
@@ -361,6 +374,10 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
 
 /// Lets each event happen to an account of its own, and returns the logins from before.
 pub(crate) async fn cause_all_events(world: &World, source: &FakeSource) -> Vec<Held> {
+    until("the domain index", async || {
+        world.router().domain_list().await.ok()
+    })
+    .await;
     let mut all = Vec::new();
     for (event, _) in Event::ALL {
         // The account of one interlude stands for an account to which nothing happens.
@@ -407,10 +424,7 @@ async fn site(source: &Arc<FakeSource>) -> World {
     });
     prepare(&mut world, source);
     world.boot_all().await.expect("the node boots");
-    until("the domain index", async || {
-        world.router().domain_list().await.ok()
-    })
-    .await;
+    until("a topology", async || world.topology()).await;
     world
 }
 

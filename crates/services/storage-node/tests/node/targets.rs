@@ -347,14 +347,15 @@ async fn forward_keeps_what_a_local_target_refuses_from_the_null_sender() {
 #[tokio::test(start_paused = true)]
 async fn message_that_enters_a_circle_twice_is_kept() {
     let mut office = Office::new().await;
-    forward(&office, ANNA, &[ANNE], false).await.expect("a forward");
+    office.team(INFO, &[ANNE]).await.expect("a team");
+    forward(&office, ANNA, &[INFO], false).await.expect("a forward");
     forward(&office, BEN, &[ANNA], false).await.expect("a forward");
     office
         .router
         .alias_add(&by_address(BEN), address(ANNE))
         .await
         .expect("an alias");
-    assert_eq!(office.listed(ANNA).await, [ANNE, "", ""]);
+    assert_eq!(office.listed(INFO).await, [ANNE, "", ""]);
     office.send("A", &[ANNA, BEN]).await;
     assert_eq!(office.stored(&[ANNA, BEN]).await, [1, 1]);
 }

@@ -459,7 +459,7 @@ async fn move_repeats_no_event_that_the_receiver_has_confirmed() {
         .slot();
     let written = Vec::new();
     let fixture = crate::cluster_fixture::ClusterFixture { world, written };
-    fixture.at_rest().await;
+    crate::slots_fixture::until("a topology", async || fixture.world.topology()).await;
     let world = &fixture.world;
     let run = world.with_maintenance(async {
         for number in 1..=5 {
@@ -471,8 +471,9 @@ async fn move_repeats_no_event_that_the_receiver_has_confirmed() {
         fixture
             .impose(&topology::Command::BeginSlotMove { slots, to })
             .await;
-        fixture.at_rest().await;
-        assert_eq!(fixture.topology().slots.group_of(slot), to);
+        let has_moved =
+            |now: &Arc<topology::Topology>| now.moves.is_empty() && now.slots.group_of(slot) == to;
+        crate::slots_fixture::until("the move ends", async || world.topology().filter(has_moved)).await;
         deliver(world, DEMO, 6).await;
         tokio::time::sleep(MINUTE).await;
         let expected = Vec::from_iter((1..=6).map(|uid| format!("{DEMO} {uid}")));

@@ -33,6 +33,7 @@ impl World {
             .force_single_voter(takeover)
             .await
             .expect("a new topology");
+        running.node.adopt_slots(known.slots.clone());
         running.node.renew_uid_validity().await.expect("renewed accounts");
         replicas.finish_recovery(false, true).await.expect("open forks");
         if let Some(repository) = repository {

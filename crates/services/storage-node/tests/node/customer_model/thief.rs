@@ -216,8 +216,11 @@ async fn theft(seed: u64, ways: &[Kind], secures: bool) -> bool {
             .account
             .usage
             .messages;
+        let notices = ways
+            .iter()
+            .filter(|way| [Kind::AppPassword, Kind::Forward, Kind::QueuedMail].contains(way));
         assert_eq!(
-            (stored, scripts().await),
+            (stored - notices.count() as u64, scripts().await),
             (2 + u64::from(ways.contains(&Kind::QueuedMail)), before)
         );
         profits
