@@ -319,6 +319,22 @@ tests:
       - expr: ALERTS{alertname="ScriptMailWaits"}
         eval_time: 2h
 
+  - name: OutgoingMailHeld pages once for a cluster, until the hold ends
+    interval: 1m
+    input_series:
+      - series: facteur_outgoing_held{job="facteur", instance="s1"}
+        values: 0x4 1x14 0x10
+      - series: facteur_outgoing_held{job="facteur", instance="s2"}
+        values: 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="OutgoingMailHeld", alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="OutgoingMailHeld", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="OutgoingMailHeld"}
+        eval_time: 25m
+
   - name: ScriptMailReturned fires when many bounces fail, and resolves an hour later
     interval: 1m
     input_series:

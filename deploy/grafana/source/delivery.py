@@ -113,7 +113,11 @@ SENT_BY_SCRIPTS = Row(
         Panel(
             "Queue length",
             "Queued messages on each storage node, for the groups that it leads.",
-            (Query(f"sum by ({PROCESS}) (facteur_outgoing_waiting{{$where}})", PROCESS_LEGEND),),
+            (
+                Query(f"sum by ({PROCESS}) (facteur_outgoing_waiting{{$where}})", PROCESS_LEGEND),
+                Query("max(facteur_outgoing_held{$where})", "held for another cluster (0 or 1)"),
+            ),
+            runbooks=("OutgoingMailHeld",),
         ),
         Panel(
             "Age of the oldest queued message",

@@ -51,6 +51,7 @@ ALERTS = (
     "UsersWaiting",
     "DeliveryDeferred",
     "HomeServerAway",
+    "OutgoingMailHeld",
     "ScriptMailWaits",
     "ScriptMailReturned",
     "ScriptsFail",

@@ -38,6 +38,7 @@ ALERTS = {
     "UsersWaiting",
     "DeliveryDeferred",
     "HomeServerAway",
+    "OutgoingMailHeld",
     "ScriptMailReturned",
     "ScriptMailWaits",
     "ScriptsFail",

@@ -1,6 +1,7 @@
 //! A server that was reverted to a snapshot gets back what its backup knows.
 
 mod disasters;
+mod doubts;
 mod job;
 mod mailboxes;
 mod model;

@@ -13,6 +13,7 @@ use server::Build;
 use server::compose::original::{self, Witnessed};
 use server::compose::{ProcessContext, last_node};
 use settings::Settings;
+use storage_node::{Recovery, RecoveryError};
 
 use crate::arguments::{RecoverArguments, SettingsArguments};
 use crate::commands;
@@ -195,6 +196,12 @@ fn loss(placement: &Placement, name: &str) -> String {
         .iter()
         .filter(|(node, _)| **node != placement.this);
     let others: Vec<&str> = others.map(|(_, node)| node.name.as_str()).collect();
+    if others.is_empty() {
+        return format!(
+            "{name} will continue from the data that it has now.\nEvery mailbox gets a new UIDVALIDITY, so clients will download their \
+             mail again.\nProceed only if no other copy of this server runs."
+        );
+    }
     format!(
         "{name} will continue without {others}, which will be removed permanently.\nWrites that they \
          acknowledged and {name} did not receive are lost: usually those just before the failure,\nbut \
@@ -261,33 +268,26 @@ async fn force_single_node(
 ) -> Result<u64, Failure> {
     let (storage, _, takeover) =
         last_node::start(context, placement, consensus::GapPolicy::Refuse, &witnessed).await?;
-    let recovered = storage.replicas.force_single_voter(takeover).await;
-    recovered.or_exit(Exit::Software, "topology")?;
-    let renewed = async {
-        let renewed = storage
-            .node
-            .renew_uid_validity()
-            .await
-            .or_exit(Exit::Software, "accounts")?;
-        if let Some(last) = witnessed.last_group {
-            let created = storage.replicas.create_lost_groups(last, takeover).await;
-            created.or_exit(Exit::Software, "topology")?;
-        }
-        let finished = storage
-            .replicas
-            .finish_recovery(witnessed.is_overruled, catches_up)
-            .await;
-        finished.or_exit(Exit::Io, "recover").map(|()| renewed)
+    let recovery = Recovery {
+        takeover,
+        last_group: witnessed.last_group,
+        is_forced: witnessed.is_overruled,
+        catches_up,
+        reaches_backup: witnessed.has_asked_backup,
     };
-    let renewed = renewed.await;
-    if renewed.is_ok()
-        && witnessed.has_asked_backup
-        && let Err(cause) = last_node::compare_with_backup(&storage).await
-    {
-        output::print_error(&format!(
-            "warning: failed to compare this node with its backup: {cause}"
-        ));
-    }
+    let renewed = match storage.node.recover(&storage.replicas, recovery).await {
+        Ok(recovered) => {
+            if let Some(cause) = recovered.comparison_failure {
+                output::print_error(&format!(
+                    "warning: failed to compare this node with its backup: {cause}"
+                ));
+            }
+            Ok(recovered.accounts)
+        }
+        Err(RecoveryError::Topology(error)) => Err(error).or_exit(Exit::Software, "topology"),
+        Err(RecoveryError::Accounts(error)) => Err(error).or_exit(Exit::Software, "accounts"),
+        Err(RecoveryError::Finish(error)) => Err(error).or_exit(Exit::Io, "recover"),
+    };
     storage.close().await;
     // Otherwise the started node first asks there whether the original still runs.
     let may_publish = witnessed.has_asked_backup || witnessed.is_overruled;

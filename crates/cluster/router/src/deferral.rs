@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
-use topology::{Awaited, FeatureLevel, Topology};
+use topology::{Awaited, BackupState, FeatureLevel, Topology};
 
 const AWAITED: StoreError =
     StoreError::unavailable("accounts have yet to return from the backup; see `facteur doctor`");
@@ -18,9 +18,37 @@ pub struct Deferral {
     domains: Option<BTreeSet<DomainName>>,
     /// The addresses that may no longer belong to their holders.
     released: Option<BTreeSet<Address>>,
-    holds_backends: bool,
-    /// Whether a job is going to bring the addresses back.
-    is_merging: bool,
+    phase: Phase,
+}
+
+/// What the catch-up job is doing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    /// It brings nothing back by itself.
+    Idle,
+    /// Any account may be about to change. Only now may all mail wait, and never for a backup that has failed.
+    FirstPass,
+    /// The first pass cannot begin, because the cluster has yielded the backup.
+    Yielded,
+    /// It repeats what has failed.
+    Repeating,
+}
+
+impl Phase {
+    fn of(state: &BackupState) -> Self {
+        let is_first_pass = !state.job.has_failed && state.awaited.addresses.is_none();
+        match (is_first_pass, state.has_yielded) {
+            _ if !state.job.is_enabled() || state.forks.is_empty() => Self::Idle,
+            (true, false) => Self::FirstPass,
+            (true, true) => Self::Yielded,
+            (false, false) => Self::Repeating,
+            (false, true) => Self::Idle,
+        }
+    }
+
+    fn precedes_merge(self) -> bool {
+        matches!(self, Self::FirstPass | Self::Yielded)
+    }
 }
 
 impl Default for Deferral {
@@ -29,8 +57,7 @@ impl Default for Deferral {
             addresses: Some(BTreeSet::new()),
             domains: Some(BTreeSet::new()),
             released: Some(BTreeSet::new()),
-            holds_backends: false,
-            is_merging: false,
+            phase: Phase::Idle,
         }
     }
 }
@@ -43,23 +70,21 @@ impl Deferral {
         } else {
             Awaited::nothing()
         };
+        // Nothing is known of a predecessor's domains before its restore has begun.
         let lists_domains = topology.feature_level >= FeatureLevel::RECOVERY
-            && (state.forks.is_empty() || state.job.is_enabled());
+            && (state.forks.is_empty() || state.job.is_enabled())
+            && (state.predecessor.is_none() || !state.restores.is_empty());
         let is_listed =
             !state.may_lack_accounts() || (lists_domains && awaited.domains.len() <= Awaited::DOMAINS_MAX);
-        let is_merging = state.job.is_enabled() && !state.forks.is_empty();
-        let is_first_pass = is_merging && !state.job.has_failed && awaited.addresses.is_none();
-        // All mail waits only while a pass is under way, and never for a backup that has failed.
-        let has_released_any = is_first_pass && awaited.released.len() > Awaited::RELEASED_MAX;
+        let phase = Phase::of(state);
+        let has_released_any = phase.precedes_merge() && awaited.released.len() > Awaited::RELEASED_MAX;
         Self {
-            is_merging: is_merging && !state.has_yielded,
-            // The abandoned history may have cut an account over.
-            holds_backends: is_first_pass,
+            phase,
             released: (!has_released_any).then_some(awaited.released),
             // A copy that has taken the backup may have created any account.
             addresses: awaited
                 .addresses
-                .filter(|_| state.restores.is_empty() && !state.has_yielded),
+                .filter(|_| state.restores.is_empty() && state.predecessor.is_none() && !state.has_yielded),
             domains: is_listed.then_some(awaited.domains),
         }
     }
@@ -93,7 +118,7 @@ impl Deferral {
     /// Returns whether the catch-up may give this address back to its owner, so that nobody else may take it.
     #[must_use]
     pub fn reserves(&self, address: &Address) -> bool {
-        self.is_merging && self.check_address(address).is_err()
+        matches!(self.phase, Phase::FirstPass | Phase::Repeating) && self.check_address(address).is_err()
     }
 
     /// Checks that a domain may not return.
@@ -109,7 +134,8 @@ impl Deferral {
     /// # Errors
     /// Otherwise.
     pub fn check_backends(&self) -> Result<(), StoreError> {
-        check(self.holds_backends)
+        // The abandoned history may have cut an account over.
+        check(self.phase.precedes_merge())
     }
 }
 

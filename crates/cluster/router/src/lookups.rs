@@ -107,6 +107,19 @@ impl Router {
         }
     }
 
+    /// Fails if the node that has the domain of an unknown address may have been reverted to a snapshot.
+    ///
+    /// # Errors
+    /// A transient error in that case.
+    pub async fn check_confirmed(&self, address: Option<Address>) -> Result<(), StoreError> {
+        match address.as_ref().and_then(DomainName::of) {
+            Some(name) if self.look_up_domain(&name).await?.is_unconfirmed => Err(StoreError::unavailable(
+                "the address is unknown, and the server has yet to compare its data with the backup",
+            )),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Fails if an unknown address may yet return from a backup, or its whole domain may be on a node that has not joined.
     ///
     /// # Errors

@@ -609,6 +609,9 @@ pub struct DomainResponse {
     /// Whether every node supports feature level 14.
     #[prost(bool, tag = "7")]
     pub has_lists: bool,
+    /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
+    #[prost(bool, tag = "8")]
+    pub is_unconfirmed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountsNamingRequest {
@@ -1326,6 +1329,9 @@ pub struct BackupHealth {
     /// The only problem is an unfinished restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
+    /// Neither the backup nor a peer has confirmed the node's data since its start.
+    #[prost(bool, tag = "6")]
+    pub is_unconfirmed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CertificateEnd {

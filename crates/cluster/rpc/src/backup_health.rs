@@ -16,8 +16,10 @@ pub struct BackupHealth {
     pub is_split: bool,
     /// Whether the only problem is an unfinished restore.
     pub is_restoring: bool,
+    /// Whether neither the backup nor a peer has confirmed the node's data since its start.
+    pub is_unconfirmed: bool,
 }
 
 messages! {
-    BackupHealth => BackupHealth { is_configured, marker, problem, is_split, is_restoring };
+    BackupHealth => BackupHealth { is_configured, marker, problem, is_split, is_restoring, is_unconfirmed };
 }

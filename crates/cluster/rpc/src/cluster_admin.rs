@@ -237,6 +237,7 @@ mod tests {
                 problem: Some("not shared".to_owned()),
                 is_split: true,
                 is_restoring: true,
+                is_unconfirmed: true,
             }),
             certificate: reachable.then(|| CertificateView {
                 used_for: "storage".to_owned(),

@@ -80,7 +80,7 @@ pub use rights::{
 };
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub(crate) use selection::all_removals;
-pub use selection::{Candidates, Removal, candidates, deleted_surplus, lost, removal};
+pub use selection::{Candidates, Removal, candidates, deleted_surplus, lost, removal, removed_uids};
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};
 pub(crate) use submissions::{ended_submissions, submission_log};
 pub use submissions::{submission, submissions};

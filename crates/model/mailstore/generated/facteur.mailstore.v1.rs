@@ -625,7 +625,7 @@ pub struct IndexedMailbox {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SupportCommand {
-    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub kind: ::core::option::Option<support_command::Kind>,
 }
 /// Nested message and enum types in `SupportCommand`.
@@ -651,7 +651,17 @@ pub mod support_command {
         RestoreSecured(u64),
         #[prost(message, tag = "9")]
         EndSessions(super::Unit),
+        #[prost(message, tag = "10")]
+        RestoreAccess(super::RestoreAccess),
     }
+}
+/// Keeps the logins that had ended from going on in a restored account.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreAccess {
+    #[prost(uint64, tag = "1")]
+    pub credentials_version: u64,
+    #[prost(uint64, optional, tag = "2")]
+    pub access_changed: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Secure {

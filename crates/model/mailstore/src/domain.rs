@@ -459,6 +459,8 @@ pub struct DomainLookup {
     pub has_links: bool,
     /// Whether every node supports the [lists of accounts](crate::account_lists).
     pub has_lists: bool,
+    /// Whether the node may have been reverted to a snapshot, and so may lack addresses.
+    pub is_unconfirmed: bool,
     /// The domain, if it exists.
     pub domain: Option<Domain>,
 }

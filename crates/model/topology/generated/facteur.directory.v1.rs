@@ -558,6 +558,11 @@ pub struct BackupState {
     pub job: ::core::option::Option<CatchUpJob>,
     #[prost(message, optional, tag = "8")]
     pub awaited: ::core::option::Option<Awaited>,
+    /// Set while a new cluster may replace a lost one: that one's ID, or empty if the backup has yet to be read.
+    #[prost(bytes = "bytes", optional, tag = "9")]
+    pub predecessor: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(uint64, tag = "10")]
+    pub restored_mail_until: u64,
 }
 /// The groups whose abandoned history may have changes that a takeover has lost.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -585,7 +590,7 @@ pub struct Fork {
 pub struct BackupStep {
     #[prost(
         oneof = "backup_step::Step",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub step: ::core::option::Option<backup_step::Step>,
 }
@@ -630,6 +635,12 @@ pub mod backup_step {
         AwaitDomains(super::Awaited),
         #[prost(message, tag = "17")]
         Narrow(super::Awaited),
+        #[prost(bytes, tag = "18")]
+        FindPredecessor(::prost::bytes::Bytes),
+        #[prost(bool, tag = "19")]
+        ForgetPredecessor(bool),
+        #[prost(uint64, tag = "20")]
+        HoldRestoredMail(u64),
     }
 }
 /// The job that merges abandoned histories, by the numbers of its passes.
@@ -662,6 +673,11 @@ pub struct Awaited {
     /// The addresses that an abandoned history has taken from their holders.
     #[prost(string, repeated, tag = "4")]
     pub released: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Otherwise any account may have changes to merge.
+    #[prost(bool, tag = "5")]
+    pub lists_accounts: bool,
+    #[prost(bytes = "bytes", repeated, tag = "6")]
+    pub accounts: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// What the controller and the operator have decided about the layout.
 #[derive(Clone, PartialEq, ::prost::Message)]

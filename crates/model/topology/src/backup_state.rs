@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::time::Timestamp;
-use mailstore::{ClusterId, GroupId, NodeId, Takeover};
+use mailstore::{AccountId, ClusterId, GroupId, NodeId, Takeover};
 
 use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
 
@@ -28,6 +28,19 @@ pub struct BackupState {
     pub job: CatchUpJob,
     /// What the forks and restores have yet to bring back. It is meaningless without any.
     pub awaited: Awaited,
+    /// Set while this new cluster may replace a lost one, whose accounts nobody has restored yet.
+    pub predecessor: Option<Predecessor>,
+    /// Restored mail that was queued up to this time is held until a claim, because its source still ran.
+    pub restored_mail_until: Option<Timestamp>,
+}
+
+/// The cluster that a new one may replace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Predecessor {
+    /// The backup destination has yet to be read.
+    Unknown,
+    /// The other cluster that has last saved there.
+    Found(ClusterId),
 }
 
 /// The forks of one takeover.
@@ -78,6 +91,12 @@ pub enum BackupStep {
     Claim(Timestamp),
     /// Changes the job, or what is awaited.
     CatchUp(CatchUpStep),
+    /// Names an unknown [`BackupState::predecessor`].
+    FindPredecessor(ClusterId),
+    /// Clears it.
+    ForgetPredecessor,
+    /// Raises [`BackupState::restored_mail_until`].
+    HoldRestoredMail(Timestamp),
 }
 
 impl Fork {
@@ -95,7 +114,14 @@ impl BackupState {
     /// Returns whether a backup may have accounts that are yet to return.
     #[must_use]
     pub fn may_lack_accounts(&self) -> bool {
-        !self.forks.is_empty() || !self.restores.is_empty()
+        !self.forks.is_empty() || !self.restores.is_empty() || self.predecessor.is_some()
+    }
+
+    /// Returns whether an abandoned history may have changes of an account that are yet to be merged.
+    #[must_use]
+    pub fn awaits_changes_of(&self, account: AccountId) -> bool {
+        let failed = self.awaited.accounts.as_ref();
+        !self.forks.is_empty() && failed.is_none_or(|failed| failed.contains(&account))
     }
 
     /// Returns whether the nodes have compared all forks with the backup.
@@ -121,6 +147,7 @@ impl BackupState {
                 forks.extend(self.forks.remove(&takeover).unwrap_or_default());
                 self.forks.insert(takeover, forks);
                 self.awaited.addresses = None;
+                self.awaited.accounts = None;
             }
             BackupStep::Finish(takeover) => {
                 self.forks.remove(&takeover);
@@ -151,8 +178,16 @@ impl BackupState {
                 self.take_over();
                 self.claim = claim;
                 self.settled = current;
+                self.restored_mail_until = None;
             }
-            BackupStep::Abandon(..) | BackupStep::Claim(_) => {}
+            BackupStep::FindPredecessor(cluster) if self.predecessor == Some(Predecessor::Unknown) => {
+                self.predecessor = Some(Predecessor::Found(cluster));
+            }
+            BackupStep::ForgetPredecessor => self.predecessor = None,
+            BackupStep::HoldRestoredMail(until) => {
+                self.restored_mail_until = self.restored_mail_until.max(Some(until))
+            }
+            BackupStep::Abandon(..) | BackupStep::Claim(_) | BackupStep::FindPredecessor(_) => {}
         }
         self.forks.retain(|_, forks| !forks.is_empty());
         if !self.may_lack_accounts() {
@@ -183,6 +218,20 @@ mod tests {
         assert!(!state.may_lack_accounts());
         state.step(BackupStep::GiveUp, Takeover(7));
         state.step(BackupStep::Abandon(Takeover(7), created), Takeover(7));
+        assert!(!state.may_lack_accounts());
+    }
+
+    #[test]
+    fn a_late_finding_does_not_bring_a_predecessor_back() {
+        let mut state = BackupState {
+            predecessor: Some(Predecessor::Unknown),
+            ..BackupState::default()
+        };
+        let found = BackupStep::FindPredecessor(ClusterId([1; 16]));
+        state.step(found.clone(), Takeover(0));
+        assert_eq!(state.predecessor, Some(Predecessor::Found(ClusterId([1; 16]))));
+        state.step(BackupStep::ForgetPredecessor, Takeover(0));
+        state.step(found, Takeover(0));
         assert!(!state.may_lack_accounts());
     }
 

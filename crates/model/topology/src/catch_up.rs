@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use mailstore::Takeover;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
+use mailstore::{AccountId, Takeover};
 
 /// The passes of each takeover are numbered from that many times its number. Their reports thus follow those of an abandoned history,
 /// although the topology has been rolled back.
@@ -37,6 +37,8 @@ pub struct Awaited {
     /// The addresses that an abandoned history has taken from their holders, who must get no more of their mail. More than
     /// [`RELEASED_MAX`](Self::RELEASED_MAX) stand for all.
     pub released: BTreeSet<Address>,
+    /// The accounts whose catch-up has failed; `None` if any may have changes to merge. It needs feature level 15.
+    pub accounts: Option<BTreeSet<AccountId>>,
 }
 
 /// A change of the [`CatchUpJob`], or of what is [`Awaited`].
@@ -87,6 +89,7 @@ impl Awaited {
     pub fn bounded(domains: BTreeSet<DomainName>, released: BTreeSet<Address>) -> Self {
         Self {
             addresses: None,
+            accounts: None,
             domains: domains.into_iter().take(Self::DOMAINS_MAX + 1).collect(),
             released: released.into_iter().take(Self::RELEASED_MAX + 1).collect(),
         }
@@ -135,6 +138,7 @@ impl CatchUpJob {
             CatchUpStep::Await(more) => {
                 *awaited = Awaited {
                     addresses: awaited.addresses.take(),
+                    accounts: awaited.accounts.take(),
                     ..Awaited::bounded(
                         &awaited.domains | &more.domains,
                         &awaited.released | &more.released,

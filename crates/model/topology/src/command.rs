@@ -8,6 +8,7 @@ use mailstore::slots::{MoveId, SlotSet};
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
+use crate::catch_up::{Awaited, CatchUpStep};
 use crate::layout::LayoutStep;
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 use crate::reconciliation::ReconciliationStep;
@@ -141,6 +142,14 @@ impl Command {
             | Self::ChangeSites(_)
             | Self::ChangeStandbys(..)
             | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
+            Self::Backup(
+                BackupStep::FindPredecessor(_)
+                | BackupStep::ForgetPredecessor
+                | BackupStep::HoldRestoredMail(_)
+                | BackupStep::CatchUp(CatchUpStep::Narrow(Awaited {
+                    accounts: Some(_), ..
+                })),
+            ) => FeatureLevel::DOUBTS,
             Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::RECOVERY,
             Self::Backup(_) => FeatureLevel::REMEDIES,
             Self::Layout(LayoutStep::RetireTarget(_)) => FeatureLevel::UNATTENDED_SPLITS,

@@ -41,7 +41,7 @@ mod testing;
 
 pub use api_tokens::{API_TOKENS_MAX, AdminRole, ApiToken, ApiTokenHash};
 pub use apply::apply;
-pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks};
+pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, Predecessor};
 pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use catch_up::{Awaited, CatchUpJob, CatchUpStep};
 pub use command::{Announcement, Command, CommandApplied, Rejection};

@@ -85,6 +85,9 @@ impl FeatureLevel {
     /// Also adds tickets of the console that carry the time of their login and follow the identity source, and restores that end
     /// all earlier logins.
     pub const STANDING: Self = Self::UNATTENDED_SPLITS;
+    /// Also adds what a new or restored cluster holds back while it may not be the real one, and catch-ups that wait only for their
+    /// failed accounts.
+    pub const DOUBTS: Self = Self::UNATTENDED_SPLITS;
     /// The highest level that this version supports. It is the level of version 0.5.0.
     pub const NEWEST: Self = Self::UNATTENDED_SPLITS;
 }

@@ -81,7 +81,11 @@ pub async fn start(
     if begins {
         disk_identity::keep_group_count(&context.settings, &context.data)?;
     }
-    let founding = begins.then(|| Box::new(founding(context, &placement)));
+    let mut founding = begins.then(|| Box::new(founding(context, &placement)));
+    if let Some(topology) = &mut founding {
+        topology.backup.predecessor =
+            Box::pin(super::original::predecessor(&context.settings, topology.cluster)).await?;
+    }
     Ok(InitialState {
         announcement: announcement(context, disk)?,
         placement,

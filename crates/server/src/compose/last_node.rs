@@ -1,7 +1,6 @@
 //! Runs the last surviving storage node offline, for `facteur recover`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use consensus::{GapPolicy, LogGap};
 use data_dir::DataDir;
@@ -11,7 +10,6 @@ use host::exit::{Exit, Failure, OrExit};
 use mailstore::{GroupId, Takeover};
 use replicas::{Environment, Placement};
 use settings::{Role, Settings};
-use storage_node::NodeBackups;
 
 use super::ProcessContext;
 use super::clients::Clients;
@@ -19,9 +17,6 @@ use super::original::Witnessed;
 use super::static_topology::StaticTopology;
 use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 use crate::machine::Machine;
-
-/// How long a recovery compares its logs with the backup. The started node continues.
-const COMPARISON_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Returns settings for a storage-only node without peers.
 pub fn alone(mut settings: Settings) -> Settings {
@@ -86,25 +81,4 @@ pub fn start<'a>(
         Storage::start_replicas(&storage.replicas).await?;
         Ok((storage, gaps, takeover))
     })
-}
-
-/// Records which groups of a recovered node are behind the backup, so that the others defer no mail.
-///
-/// # Errors
-///
-/// Returns the cause.
-pub async fn compare_with_backup(storage: &Storage) -> Result<(), String> {
-    let backups: &NodeBackups = storage.node.as_ref();
-    let compared = tokio::time::timeout(COMPARISON_TIME_MAX, backups.compare_forks(&storage.replicas)).await;
-    for step in compared
-        .map_err(|_| "it does not respond")?
-        .map_err(|error| error.to_string())?
-    {
-        storage
-            .replicas
-            .commit_recovered(step)
-            .await
-            .map_err(|error| error.to_string())?;
-    }
-    Ok(())
 }

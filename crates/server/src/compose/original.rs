@@ -1,15 +1,16 @@
-//! Finds out whether the cluster that a data directory belongs to still runs, before `facteur recover` supersedes it.
+//! Finds out whether the cluster that a data directory belongs to still runs, before `facteur recover` supersedes it, and whether a
+//! new cluster may replace a lost one.
 
 use std::time::Duration;
 
 use data_dir::DataDir;
 use futures::future::join_all;
 use host::exit::Failure;
-use mailstore::{GroupId, Takeover};
+use mailstore::{ClusterId, GroupId, Takeover};
 use rpc::DirectoryClient;
 use settings::Settings;
 use tokio::time::timeout;
-use topology::{Topology, codec};
+use topology::{Predecessor, Topology, codec};
 
 use super::ProcessContext;
 use super::topology_clients::TopologyClients;
@@ -97,6 +98,25 @@ impl Witnessed {
             Err(cause) => self.unasked.push(format!("the backup destination: {cause}")),
         }
     }
+}
+
+/// Returns the lost cluster that a new one with this ID may replace.
+pub(super) async fn predecessor(settings: &Settings, own: ClusterId) -> Result<Option<Predecessor>, Failure> {
+    let Some(options) = options::backup::backups(settings)? else {
+        return Ok(None);
+    };
+    let found = timeout(
+        REQUEST_TIMEOUT,
+        storage_node::find_predecessor(&options.destination, own),
+    )
+    .await;
+    let Ok(Ok(found)) = found else {
+        return Ok(Some(Predecessor::Unknown));
+    };
+    if let Some(cluster) = found {
+        tracing::warn!(%cluster, "the backup has another cluster; a new one defers unknown addresses and creates no account by login");
+    }
+    Ok(found.map(Predecessor::Found))
 }
 
 /// Writes a recovery's number to the backup destination, if there is one.

@@ -37,6 +37,11 @@ pub fn backups(settings: &Settings) -> Result<Option<BackupOptions>, Failure> {
             monthly: backup.keep_monthly,
         },
         bytes_per_second_max: NonZeroU64::new(backup.bytes_per_second_max.bytes()).unwrap_or(NonZeroU64::MIN),
+        has_identity_source: settings
+            .identity
+            .sources
+            .iter()
+            .any(|source| *source != settings::UserSource::Accounts),
     }))
 }
 

@@ -70,11 +70,16 @@ impl AccountRouter {
         let found = self.find_recipient(sent, purpose, &deferral).await;
         let checked = match &found {
             // A removed account may have been brought back.
-            Err(RecipientRefusal::Unknown) => deferral.check_addresses(
-                sent.readings(self.delimiters())
-                    .into_iter()
-                    .flat_map(|reading| reading.spellings()),
-            ),
+            Err(RecipientRefusal::Unknown) => {
+                let readings = sent.readings(self.delimiters()).into_iter();
+                let awaited = deferral.check_addresses(readings.flat_map(|reading| reading.spellings()));
+                match (awaited, purpose) {
+                    (Ok(()), Purpose::Delivery(_) | Purpose::Routing) => {
+                        self.check_confirmed(sent.catch_all()).await
+                    }
+                    (awaited, _) => awaited,
+                }
+            }
             Ok(recipient) if recipient.backend.is_some() && matches!(purpose, Purpose::Delivery(_)) => {
                 deferral.check_backends()
             }

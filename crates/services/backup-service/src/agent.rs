@@ -16,11 +16,13 @@ use parking_lot::Mutex;
 use replicas::{Pool, Replicas};
 use throttle::Pacer;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::bodies::RecentBodies;
 use crate::health::{DestinationState, Failures};
 use crate::requests::BackupRequests;
 use crate::requests::lacking_bodies;
+use crate::witness::UNCONFIRMED_TIME_MAX;
 
 /// Number of threads that read bodies for backups, and the capacity of their queue, which is never exceeded.
 const READERS: usize = 2;
@@ -39,6 +41,8 @@ pub struct BackupOptions {
     pub retention: Retention,
     /// Maximum rate of reading mail for backups, in bytes per second.
     pub bytes_per_second_max: NonZeroU64,
+    /// Whether logins can create accounts, so that an account does not show that a new cluster is meant to be new.
+    pub has_identity_source: bool,
 }
 
 /// The age of the last backup of the groups that a node leads.
@@ -79,6 +83,14 @@ pub(crate) struct BackupAgent {
     pub(crate) attaching: tokio::sync::Mutex<()>,
     /// Whether the replicas know what the destination has.
     pub(crate) has_consulted: AtomicBool,
+    /// Until when unknown addresses are deferred, unless the destination or a running peer confirms this node's data.
+    pub(crate) unconfirmed_until: Mutex<Option<Instant>>,
+    /// When this process began.
+    pub(crate) started: Timestamp,
+    /// When this process learned that its cluster has yielded.
+    pub(crate) yielded_at: Mutex<Option<Timestamp>>,
+    /// Whether this process has written to the destination, and has yet to say there that it has yielded.
+    pub(crate) owes_yield: AtomicBool,
     /// Where each log ended when this process began.
     pub(crate) start_indexes: BTreeMap<GroupId, u64>,
     /// The same at the machine's boot, if its clock may have been slow.
@@ -167,6 +179,10 @@ impl BackupAgent {
             attached: Mutex::default(),
             attaching: tokio::sync::Mutex::default(),
             has_consulted: AtomicBool::new(false),
+            unconfirmed_until: Mutex::new(Some(Instant::now() + UNCONFIRMED_TIME_MAX)),
+            started: store.steady_now(),
+            yielded_at: Mutex::default(),
+            owes_yield: AtomicBool::new(false),
             yielded: Mutex::default(),
             destination_state: Mutex::default(),
             state_changed: tokio::sync::Notify::new(),

@@ -4,13 +4,48 @@ use std::time::Duration;
 
 use backup::Repository;
 use mailstore::{GroupId, StoreError, Takeover};
-use topology::BackupState;
+use topology::{BackupState, Command};
 
 use crate::agent::BackupAgent;
+use crate::error::store_error;
+use crate::node_backups::NodeBackups;
 use crate::restore::catch_up::position;
 
 /// How long a group's first save waits for the comparison.
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(20);
+
+impl NodeBackups {
+    /// Keeps the histories that the cluster has merged or given up from returning in a later recovery or restore. Returns whether that is
+    /// done; an open history or an unread destination delays it.
+    pub(crate) async fn settle_histories(&self) -> Result<bool, StoreError> {
+        let Some(agent) = self.agent().ok().filter(|_| self.is_writer()) else {
+            return Ok(false);
+        };
+        agent.close_discarded_forks().await.map_err(store_error)?;
+        let (settled, is_open) = agent.state(|state| (state.settled, !state.forks.is_empty()));
+        if is_open || settled == Takeover::default() {
+            return Ok(!is_open);
+        }
+        let repository = agent.writable_repository().await.map_err(store_error)?;
+        repository.record_settled(settled).await.map_err(store_error)?;
+        // A new group would hide its namesake's history from the comparison.
+        if agent.uncompared_marker().is_some() {
+            return Ok(false);
+        }
+        let last = repository.groups().await.map_err(store_error)?.pop();
+        let next = || agent.replicas.topology_cache().get()?.next_group();
+        while let Some(group) = next().filter(|next| Some(*next) <= last) {
+            tracing::info!(
+                group = group.0,
+                "creating a group that only an abandoned history had, to supersede its backup"
+            );
+            let on = agent.replicas.placement().this;
+            self.submit_to_topology(Command::CreateGroup { group, on })
+                .await?;
+        }
+        Ok(true)
+    }
+}
 
 impl BackupAgent {
     /// Records a group's forks. Call it before the group's first run in a new history, which a restore takes for its newest state.
@@ -30,7 +65,7 @@ impl BackupAgent {
     }
 
     /// Closes the records of the takeovers that the cluster has settled.
-    pub(crate) async fn close_discarded_forks(&self) -> backup::Result<()> {
+    async fn close_discarded_forks(&self) -> backup::Result<()> {
         let repository = self.writable_repository().await?;
         for takeover in repository.recorded_forks().await?.open.into_keys() {
             if self.state(|state| takeover <= state.settled && !state.forks.contains_key(&takeover)) {

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use jobs::{Round, Runner, Schedule};
 use mailstore::log_tail::LogTail;
-use mailstore::{ErrorKind, GroupId, NodeId, StoreError, Takeover};
+use mailstore::{AccountId, ErrorKind, GroupId, NodeId, StoreError, Takeover};
 use replicas::Replicas;
 use router::TopologyAccess;
 use tokio::time::Instant;
@@ -39,9 +39,15 @@ impl NodeBackups {
         self.access.get_or_init(|| access.clone());
     }
 
-    /// Returns whether the cluster has yet to catch up with an abandoned history.
+    /// Returns whether an abandoned history may have changes of an account that are yet to be merged.
     #[must_use]
-    pub fn is_catching_up(&self) -> bool {
+    pub fn awaits_changes_of(&self, account: AccountId) -> bool {
+        let known = self.store.replication().known_topology();
+        known.is_some_and(|known| known.backup.awaits_changes_of(account))
+    }
+
+    /// Returns whether the cluster has yet to catch up with an abandoned history.
+    pub(crate) fn is_catching_up(&self) -> bool {
         self.store
             .replication()
             .known_topology()
@@ -62,8 +68,11 @@ impl NodeBackups {
     }
 
     pub(crate) async fn record(&self, step: BackupStep) -> Result<(), StoreError> {
+        self.submit_to_topology(Command::Backup(step)).await
+    }
+
+    pub(crate) async fn submit_to_topology(&self, command: Command) -> Result<(), StoreError> {
         let access = self.check_can_record()?;
-        let command = Command::Backup(step);
         let deadline = Instant::now() + RECORD_TIME_MAX;
         loop {
             match access.submit_and_learn(&command).await {
@@ -85,6 +94,10 @@ impl NodeBackups {
 
     /// Ends all deferral. Histories are discarded only if the backup is at hand; otherwise they open again when it returns.
     pub(crate) async fn give_up(&self) -> Result<(), StoreError> {
+        self.forget_predecessor("an operator has given them up").await?;
+        if let Ok(agent) = self.agent() {
+            agent.confirm("an operator");
+        }
         let state = self
             .store
             .replication()
@@ -96,7 +109,8 @@ impl NodeBackups {
                 .agent()
                 .is_ok_and(|agent| agent.destination_state.lock().outage().is_none());
         if !state.job.is_enabled() || (is_at_hand && state.is_compared() && !state.forks.is_empty()) {
-            return self.record(BackupStep::GiveUp).await;
+            self.record(BackupStep::GiveUp).await?;
+            return self.settle_histories().await.map(drop);
         }
         for (takeover, forks) in state.forks {
             tracing::warn!(
@@ -122,6 +136,9 @@ impl NodeBackups {
     }
 
     async fn record_findings(self, replicas: Replicas) -> Round {
+        if let Ok(agent) = self.agent() {
+            agent.seek_confirmation().await;
+        }
         if self.can_record() {
             self.update_state(&replicas).await?;
         }
@@ -135,6 +152,10 @@ impl NodeBackups {
         if let Some(step) = self.agent().ok().and_then(|agent| agent.unrecorded_yield()) {
             self.record(step).await?;
         }
+        if let Ok(agent) = self.agent() {
+            agent.publish_yield().await?;
+        }
+        self.review_predecessor().await?;
         for step in self.compare_forks(replicas).await? {
             self.record(step).await?;
         }

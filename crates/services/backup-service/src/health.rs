@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{BackupLocation, Repository, Writer};
@@ -129,6 +130,7 @@ impl BackupAgent {
             .await
             .inspect_err(|error| self.heed(error, writer))?;
         *self.attached.lock() = Some(repository.clone());
+        self.owes_yield.store(true, Ordering::Relaxed);
         self.publish_health();
         Ok(repository)
     }
@@ -314,6 +316,7 @@ impl BackupAgent {
             problem: problems.reduce(|first, second| format!("{first}; {second}")),
             is_split,
             is_restoring,
+            is_unconfirmed: self.is_unconfirmed(),
         });
     }
 }

@@ -20,6 +20,7 @@ mod identity;
 mod lost_group;
 mod lost_site;
 mod node_backups;
+mod predecessor;
 mod requests;
 mod restore;
 mod restore_points;
@@ -33,6 +34,7 @@ mod writer;
 pub use agent::{BackupAge, BackupOptions, BackupStats};
 pub use health::visit_interval_max;
 pub use node_backups::NodeBackups;
+pub use predecessor::find_predecessor;
 pub use service::BackupService;
 
 /// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.

@@ -21,6 +21,7 @@ mod point_in_time;
 mod present;
 mod queue;
 mod removed;
+mod running_source;
 mod secured;
 mod setting;
 mod share;
@@ -44,6 +45,7 @@ use mailstore::{AccountId, GroupId, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 use topology::FeatureLevel;
 
 use crate::error::store_error;
@@ -69,6 +71,8 @@ pub(crate) struct Restorer {
     request: RestoreRequest,
     at: Option<Timestamp>,
     began: Timestamp,
+    /// Whether the cluster that wrote the backup is another one, and answers there.
+    has_running_source: OnceCell<bool>,
     progress: ProgressSender<RestoreProgress>,
 }
 
@@ -115,6 +119,7 @@ impl Restorer {
             at: service.as_of(request.at),
             began: service.backups.store.steady_now(),
             is_own: service.last_group(&repository).is_some(),
+            has_running_source: OnceCell::new(),
             service,
             repository,
             request,

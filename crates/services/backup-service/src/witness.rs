@@ -9,19 +9,58 @@ use consensus::LogPosition;
 use futures::{StreamExt, TryStreamExt, stream};
 use jobs::{NEVER, Round, Schedule};
 use mailstore::StoreError;
+use tokio::time::Instant;
 
 use crate::agent::BackupAgent;
+use crate::node_backups::NodeBackups;
 
 /// Number of manifests that are read at once.
 const CONCURRENT_READS: usize = 16;
 /// How long the node's first write waits for the comparison with its replicas. Some may have no quorum, or be far behind.
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How long a node without its backup may defer unknown addresses. After that, a bounce is the lesser harm.
+pub(crate) const UNCONFIRMED_TIME_MAX: Duration = Duration::from_hours(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const LOG_HEADS: Schedule =
     Schedule::new("backup_log_heads", HEAD_INTERVAL, HEAD_INTERVAL).starting_after(HEAD_INTERVAL);
 
+impl NodeBackups {
+    /// Returns whether this node may have been reverted to a snapshot, and nobody could tell it so yet.
+    #[must_use]
+    pub fn is_unconfirmed(&self) -> bool {
+        self.agent().is_ok_and(|agent| agent.is_unconfirmed())
+    }
+}
+
 impl BackupAgent {
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.unconfirmed_until
+            .lock()
+            .is_some_and(|until| Instant::now() < until)
+    }
+
+    pub(crate) fn confirm(&self, by: &'static str) {
+        if self.unconfirmed_until.lock().take().is_some() {
+            tracing::debug!(by, "this node's data counts as current");
+            self.publish_health();
+        }
+    }
+
+    /// A cluster that was running when this node started has not been reverted.
+    pub(crate) async fn seek_confirmation(&self) {
+        if self.is_unconfirmed()
+            && self
+                .replicas
+                .backup_health_of_peers()
+                .await
+                .values()
+                .any(|peer| !peer.is_unconfirmed)
+        {
+            self.confirm("a peer");
+        }
+    }
+
     /// Tells the replicas what the destination has, once. A process that has had the current history cannot lose it, so whatever
     /// appears there later was written by a copy.
     pub(crate) async fn consult_destination(&self) -> backup::Result<()> {
@@ -32,6 +71,7 @@ impl BackupAgent {
                 .await
                 .inspect_err(|error| self.heed(error, writer))?;
             self.has_consulted.store(true, Ordering::Relaxed);
+            self.confirm("the backup");
         }
         Ok(())
     }

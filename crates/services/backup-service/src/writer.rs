@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use backup::{Error, Repository, Writer};
 use mailstore::StoreError;
+use mailstore::time::Timestamp;
 use replicas::Contradiction;
 use topology::{BackupState, BackupStep};
 
@@ -36,6 +37,19 @@ impl NodeBackups {
             }
             changed.await;
         }
+    }
+
+    /// Returns whether a copy of this cluster may also have mail that was queued at this time. For mail from before this process, it waits
+    /// until the node has found out whether there is one.
+    pub async fn may_share_mail(&self, queued: Timestamp) -> bool {
+        let Ok(agent) = self.agent() else {
+            // The copy may have been given no destination since it yielded.
+            return self.may_be_copy();
+        };
+        if queued < agent.started {
+            self.await_copy_check().await;
+        }
+        agent.yielded_at().is_some_and(|yielded| queued <= yielded)
     }
 
     /// Returns whether this node writes to the backup, which therefore knows of its last takeover.
@@ -76,6 +90,27 @@ impl BackupAgent {
 
     pub(crate) fn has_yielded(&self) -> bool {
         self.state(|state| state.has_yielded) || *self.yielded.lock() == Some(self.writer())
+    }
+
+    /// Returns since when this process has known that its cluster has yielded.
+    pub(crate) fn yielded_at(&self) -> Option<Timestamp> {
+        let has_yielded = self.has_yielded();
+        let mut since = self.yielded_at.lock();
+        *since = has_yielded.then(|| since.unwrap_or_else(|| self.store.steady_now()));
+        *since
+    }
+
+    /// Tells the readers of the backup not to follow what this node has written beside the copy.
+    pub(crate) async fn publish_yield(&self) -> Result<(), StoreError> {
+        if self.yielded_at().is_some() && self.owes_yield.load(Ordering::Relaxed) {
+            self.options
+                .destination
+                .record_yield(self.cluster()?)
+                .await
+                .map_err(store_error)?;
+            self.owes_yield.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     fn is_finding_out(&self) -> bool {

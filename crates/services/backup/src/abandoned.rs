@@ -77,7 +77,7 @@ impl GroupFiles {
         let mut histories = Vec::from_iter(terms.map(|last| takeovers.of_term(last)));
         histories.dedup();
         let newest = histories.first().copied();
-        histories.retain(|history| Some(*history) == newest || !takeovers.is_caught_up(history.0));
+        histories.retain(|history| Some(*history) == newest || !takeovers.is_settled(*history, takeover));
         Ok(histories)
     }
 

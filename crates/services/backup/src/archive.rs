@@ -16,12 +16,13 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 use packs::file::{FileId, new_id};
 
+use crate::catalog::TimelineFiles;
 use crate::error::{Error, Result};
 use crate::items::PackWriter;
-use crate::log::SavedEntry;
+use crate::log::{Link, SavedEntry};
 use crate::names::{Position, RunName, SegmentName, Timeline};
 use crate::pack::{HashPrefix, short};
-use crate::repository::GroupFiles;
+use crate::repository::{GroupFiles, WriterId};
 use crate::retention::Retention;
 use crate::rows::WireRows;
 use crate::save::{Progress, save_bodies};
@@ -52,6 +53,8 @@ pub struct LogArchive {
     written: Position,
     /// The last file that this archive wrote.
     last_segment: Option<SegmentName>,
+    /// The writer of the file that ends at `written`.
+    predecessor: Option<WriterId>,
     /// The last position written or buffered.
     taken: Position,
     time: Timestamp,
@@ -75,10 +78,18 @@ impl LogArchive {
     pub async fn open(files: GroupFiles, source: &dyn Source) -> Result<Self> {
         let takeovers = files.check_writer().await?;
         if let Some(line) = files.timelines().await?.pop() {
-            let (runs, segments) = (files.runs(line).await?, files.segments(line).await?);
+            let mut listed = TimelineFiles {
+                runs: files.runs(line).await?,
+                segments: files.segments(line).await?,
+            };
+            if !files.keep_one_branch(line, &mut listed).await?.is_empty() {
+                files.check_log_end(line, None, source).await?;
+                return Self::begin(files, source).await;
+            }
+            let TimelineFiles { runs, segments } = listed;
             let last_run = runs.iter().rfind(|run| run.is_complete).copied();
-            let ends = segments.iter().map(|segment| (segment.last, segment.time));
-            let end = ends.max_by_key(|(at, _)| at.index);
+            let last = segments.iter().max_by_key(|segment| segment.last.index);
+            let end = last.map(|segment| (segment.last, segment.time));
             // If no entries are archived yet, resume from the first run.
             let end = end.or(runs.first().map(|run| (run.from, run.ended)));
             let history = takeovers.of_term(source.position().await?.term);
@@ -91,6 +102,7 @@ impl LogArchive {
                 && source.entries(end.0, 1).await?.is_some()
             {
                 return Ok(Self {
+                    predecessor: writer_of(&files, line, last).await?,
                     moved_in: moved_in(source).await?,
                     lacking_bodies: files.lacking_bodies(line).await?,
                     ..Self::new(files, line, end, last_run)
@@ -135,6 +147,7 @@ impl LogArchive {
             is_contended: false,
             written: at,
             last_segment: None,
+            predecessor: None,
             taken: at,
             time,
             buffer: Vec::new(),
@@ -329,7 +342,11 @@ impl LogArchive {
                 })
                 .await?;
         }
-        let bytes = files.put_segment(*line, &name, &self.buffer, packs).await?;
+        let link = Link {
+            writer: files.writer_id(),
+            predecessor: self.predecessor,
+        };
+        let bytes = files.put_segment(*line, &name, &self.buffer, packs, link).await?;
         loop {
             let mut newer = None;
             let updated = files.update_manifest(Some(source), |manifest| {
@@ -355,6 +372,7 @@ impl LogArchive {
             checked = Some(newer);
         }
         self.last_segment = Some(name);
+        self.predecessor = link.writer;
         Ok(bytes)
     }
 
@@ -430,6 +448,18 @@ impl LogArchive {
             self.is_contended = false;
         }
         Ok(())
+    }
+}
+
+async fn writer_of(
+    files: &GroupFiles,
+    line: Timeline,
+    name: Option<&SegmentName>,
+) -> Result<Option<WriterId>> {
+    let Some(name) = name else { return Ok(None) };
+    match files.whole_segment(line, name).await {
+        Err(error) if error.is_loss() => Ok(None),
+        segment => Ok(segment?.link.writer),
     }
 }
 

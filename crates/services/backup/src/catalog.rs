@@ -23,6 +23,8 @@ pub(crate) struct Catalog {
     pub(crate) has_superseded: bool,
     /// Set if it has only an abandoned history, up to this index. Its runs are then ordered by position.
     pub(crate) last_index: Option<u64>,
+    /// Where two copies of the cluster have written, and it is unknown which to follow.
+    pub(crate) undecided: Vec<Damage>,
 }
 
 /// Both lists are sorted in ascending order.
@@ -65,6 +67,11 @@ impl GroupFiles {
             let files = catalog.lines.entry(line).or_default();
             files.runs.extend(recorded.runs);
             files.segments.extend(recorded.log_ends);
+        }
+        for (line, files) in &mut catalog.lines {
+            catalog
+                .undecided
+                .extend(self.keep_one_branch(*line, files).await?);
         }
         Ok(catalog)
     }

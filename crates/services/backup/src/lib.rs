@@ -13,6 +13,7 @@
 mod abandoned;
 mod archive;
 mod bodies;
+mod branches;
 mod catalog;
 mod compute;
 mod coverage;

@@ -9,7 +9,7 @@ use prost::Message;
 
 use crate::error::{Error, Result};
 use crate::names::{self, Position, SegmentName, Timeline};
-use crate::repository::GroupFiles;
+use crate::repository::{GroupFiles, WriterId};
 
 /// Target frame size in bytes.
 const FRAME_BYTES: usize = 256 * 1024;
@@ -21,6 +21,11 @@ struct WireEntries {
     /// The ids of the packs that were written with these entries, so that a missing one can be named.
     #[prost(bytes = "bytes", tag = "2")]
     packs: Bytes,
+    /// The [`Link`], in the last frame.
+    #[prost(fixed64, optional, tag = "3")]
+    writer: Option<u64>,
+    #[prost(fixed64, optional, tag = "4")]
+    predecessor: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -34,6 +39,22 @@ struct WireEntry {
     subject: Bytes,
     #[prost(bytes = "bytes", tag = "4")]
     entry: Bytes,
+}
+
+/// Places a log file in a chain. Files from before version 0.5.0 are unlinked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Link {
+    pub(crate) writer: Option<WriterId>,
+    /// The writer of the file that ends before this one's first entry.
+    pub(crate) predecessor: Option<WriterId>,
+}
+
+/// The content of a log file.
+#[derive(Default)]
+pub(crate) struct Segment {
+    pub(crate) entries: Vec<SavedEntry>,
+    pub(crate) packs: Vec<FileId>,
+    pub(crate) link: Link,
 }
 
 /// An archived entry.
@@ -80,6 +101,7 @@ impl GroupFiles {
         name: &SegmentName,
         entries: &[SavedEntry],
         packs: &[FileId],
+        link: Link,
     ) -> Result<u64> {
         let mut file = FileWriter::new(self.key(), Kind::Log, new_id());
         let (mut frame, mut bytes) = (WireEntries::default(), 0);
@@ -97,6 +119,8 @@ impl GroupFiles {
             }
         }
         frame.packs = packs.concat().into();
+        frame.writer = link.writer.map(|id| id.0);
+        frame.predecessor = link.predecessor.map(|id| id.0);
         let data = file.finish(&frame.encode_to_vec());
         let written = data.len() as u64;
         self.put(&path(line, name), data).await?;
@@ -104,31 +128,33 @@ impl GroupFiles {
     }
 
     pub(crate) async fn segment(&self, line: Timeline, name: &SegmentName) -> Result<Vec<SavedEntry>> {
-        Ok(self.segment_with_packs(line, name).await?.0)
+        Ok(self.whole_segment(line, name).await?.entries)
     }
 
-    pub(crate) async fn segment_with_packs(
-        &self,
-        line: Timeline,
-        name: &SegmentName,
-    ) -> Result<(Vec<SavedEntry>, Vec<FileId>)> {
+    pub(crate) async fn whole_segment(&self, line: Timeline, name: &SegmentName) -> Result<Segment> {
         let path = path(line, name);
         if name.is_gap() {
             return Err(Error::Missing { object: path });
         }
         let (_, frames) = file::read((self.key(), Kind::Log), &path, self.get(&path).await?)?;
-        let (mut entries, mut packs) = (Vec::new(), Vec::new());
+        let mut segment = Segment::default();
         for frame in frames {
             let frame = WireEntries::decode(frame).map_err(|_| Error::damaged(&path, "entries"))?;
-            packs.extend(names::pack_ids(&frame.packs));
-            entries.extend(frame.entries.into_iter().map(|entry| SavedEntry {
-                index: entry.index,
-                time: Timestamp(entry.time),
-                subject: entry.subject,
-                entry: entry.entry,
-            }));
+            segment.packs.extend(names::pack_ids(&frame.packs));
+            segment.link = Link {
+                writer: frame.writer.map(WriterId),
+                predecessor: frame.predecessor.map(WriterId),
+            };
+            segment
+                .entries
+                .extend(frame.entries.into_iter().map(|entry| SavedEntry {
+                    index: entry.index,
+                    time: Timestamp(entry.time),
+                    subject: entry.subject,
+                    entry: entry.entry,
+                }));
         }
-        Ok((entries, packs))
+        Ok(segment)
     }
 
     pub(crate) async fn delete_segment(&self, line: Timeline, name: &SegmentName) -> Result<()> {

@@ -115,6 +115,17 @@ impl SegmentName {
         }
     }
 
+    /// Returns a placeholder for the entries of files that cannot be used.
+    pub(crate) fn into_gap(self) -> Self {
+        Self {
+            last: Position {
+                term: Self::GAP_TERM,
+                ..self.last
+            },
+            ..self
+        }
+    }
+
     pub(crate) fn is_gap(&self) -> bool {
         self.last.term == Self::GAP_TERM
     }

@@ -1,5 +1,6 @@
 //! Summarizes what can be restored, based on file names.
 
+use mailstore::ClusterId;
 use mailstore::time::Timestamp;
 
 use crate::catalog::TimelineFiles;
@@ -24,6 +25,20 @@ pub struct Overview {
 }
 
 impl Repository {
+    /// Returns the other cluster that has last saved at this destination.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn last_other_cluster(&self) -> Result<Option<ClusterId>> {
+        let mut last = None;
+        for other in self.clusters().await? {
+            if other.cluster() != self.cluster() {
+                last = last.max(other.last_saved().await?.map(|time| (time, other.cluster())));
+            }
+        }
+        Ok(last.map(|(_, cluster)| cluster))
+    }
+
     /// Returns the time of the cluster's newest backup data, if any.
     ///
     /// # Errors

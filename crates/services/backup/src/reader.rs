@@ -128,13 +128,12 @@ impl GroupReader {
             run => run?.packs.into_iter().collect(),
         };
         let segments = stream::iter(self.catalog.log_after(line, &run));
-        let reads =
-            segments.map(|segment| async move { self.files.segment_with_packs(line, &segment).await });
+        let reads = segments.map(|segment| async move { self.files.whole_segment(line, &segment).await });
         let mut reads = reads.buffer_unordered(REQUESTS_MAX);
         while let Some(read) = reads.next().await {
             match read {
                 Err(error) if error.is_loss() => {}
-                read => recorded.extend(read?.1),
+                read => recorded.extend(read?.packs),
             }
         }
         Ok(recorded)

@@ -39,7 +39,11 @@ impl GroupFiles {
             if corrected(old.last.index, old.time) == old.time {
                 continue;
             }
-            let (mut entries, packs) = self.segment_with_packs(line, &old).await?;
+            let log::Segment {
+                mut entries,
+                packs,
+                link,
+            } = self.whole_segment(line, &old).await?;
             entries
                 .iter_mut()
                 .for_each(|entry| entry.time = corrected(entry.index, entry.time));
@@ -48,7 +52,7 @@ impl GroupFiles {
                 .map(|entry| entry.time)
                 .fold(corrected(old.last.index, old.time), Timestamp::max);
             let new = SegmentName { time, ..old };
-            self.put_segment(line, &new, &entries, &packs).await?;
+            self.put_segment(line, &new, &entries, &packs, link).await?;
             let listed = self.update_manifest(None, |manifest| {
                 manifest
                     .lines

@@ -29,6 +29,7 @@ use node_marker::NodeMarker;
 pub use destination::Destination;
 pub use forks::RecordedForks;
 pub use reports::ReportName;
+pub(crate) use takeovers::WriterId;
 pub use takeovers::{Takeovers, Writer};
 
 /// The format version that is written. Later versions can read it.
@@ -61,6 +62,8 @@ pub struct Repository {
     node_marker: Option<NodeMarker>,
     /// The cluster that this node belongs to.
     writer: Option<Writer>,
+    /// What the files that it writes call this node.
+    pub(crate) writer_id: Option<WriterId>,
 }
 
 /// What a destination contains.
@@ -106,6 +109,7 @@ impl Repository {
             manifest_locks: Arc::default(),
             node_marker: None,
             writer: None,
+            writer_id: None,
         }
     }
 
@@ -324,6 +328,10 @@ impl GroupFiles {
 
     pub(crate) fn key(&self) -> Option<&BackupKey> {
         self.repository.key()
+    }
+
+    pub(crate) fn writer_id(&self) -> Option<WriterId> {
+        self.repository.writer_id
     }
 
     /// Returns the files of another group of the same cluster.

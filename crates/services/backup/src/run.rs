@@ -11,7 +11,7 @@ use prost::Message;
 
 use crate::error::{Error, Result};
 use crate::names::{self, RunName, Timeline};
-use crate::repository::GroupFiles;
+use crate::repository::{GroupFiles, WriterId};
 use crate::rows::WireRows;
 
 /// Accounts per frame.
@@ -38,6 +38,8 @@ struct WireRun {
     domains: Vec<Bytes>,
     #[prost(string, repeated, tag = "7")]
     api_token_names: Vec<String>,
+    #[prost(fixed64, optional, tag = "8")]
+    writer: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -83,6 +85,7 @@ pub struct Run {
     pub(crate) domains: Vec<Domain>,
     /// See [`Source::api_token_names`](crate::Source::api_token_names).
     pub(crate) api_token_names: Vec<String>,
+    pub(crate) writer: Option<WriterId>,
 }
 
 /// An account in a run.
@@ -122,6 +125,7 @@ impl Run {
             packs: self.packs.concat().into(),
             domains: self.domains.iter().map(codec::encode_domain).collect(),
             api_token_names: self.api_token_names.clone(),
+            writer: self.writer.map(|id| id.0),
         };
         file.add(&head.encode_to_vec());
         let mut frames = self.accounts.chunks(FRAME_ACCOUNTS).map(|accounts| {
@@ -152,6 +156,7 @@ impl Run {
                 .map(|domain| codec::decode_domain(domain).ok())
                 .collect::<Option<_>>()?,
             api_token_names: head.api_token_names,
+            writer: head.writer.map(WriterId),
         };
         for frame in frames {
             for account in WireAccounts::decode(frame).ok()?.accounts {

@@ -96,6 +96,7 @@ impl GroupFiles {
                 known,
                 packs: PackWriter::new(self),
                 run: Run {
+                    writer: self.writer_id(),
                     began,
                     header: header.clone(),
                     read_all: match before.accounts.is_empty() {

@@ -2,6 +2,7 @@
 
 mod absence;
 mod aging;
+mod branches;
 mod bucket;
 mod damage;
 mod destination;

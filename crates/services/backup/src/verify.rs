@@ -360,6 +360,7 @@ impl Check {
             .map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage));
         let mut faults: BTreeSet<Fault> = needed.map(Fault::File).collect();
         faults.extend(self.accounts.into_values());
+        faults.extend(self.reader.catalog.undecided.iter().cloned().map(Fault::File));
         for (address, at) in self.half_restored {
             let damage = |detail: &str| self.reader.files.damage("lines", format!("{address} {detail}"));
             faults.insert(match at {

@@ -45,7 +45,7 @@ pub use filter::{DeliveryFilter, ImplicitKeep};
 pub use imapsieve::ImapSieve;
 pub use inbound::Inbound;
 pub use incoming::Incoming;
-pub use outgoing::{Outbox, OutgoingOptions};
+pub use outgoing::{CopyCheck, Outbox, OutgoingOptions};
 pub use queues::{AccountQueue, AllQueuesDue, QueuesDue, find_queues};
 pub use quota_warnings::{QuotaWarner, QuotaWarnings};
 pub use script_failures::ScriptFailures;

@@ -10,6 +10,7 @@
 mod admin;
 mod bounce;
 mod fallback;
+mod held;
 mod original;
 mod report;
 mod scheduled;
@@ -29,6 +30,7 @@ use log_lines::{LogRate, LogThrottle};
 use mailstore::command::Subject;
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::outgoing::{OutgoingNumber, OutgoingQueue, Route};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -40,6 +42,7 @@ use throttle::Backoff;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+pub use self::held::CopyCheck;
 use self::size_limit::SizeLimit;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
@@ -85,6 +88,9 @@ pub struct Outbox {
     smarthost: Option<Arc<dyn Smarthost>>,
     fallbacks: Fallbacks,
     notifier: OwnerNotifier,
+    copy_check: Box<dyn CopyCheck>,
+    /// When this node last held an entry that another cluster may send.
+    last_held: Mutex<Option<Timestamp>>,
     /// The queues with mail for the smarthost.
     schedule: Schedule,
     /// The queues with copies for targets that may be local.
@@ -105,6 +111,7 @@ enum ThrottledProblem {
     NoSmarthost,
     QueueFull(AccountId),
     SmarthostUnreachable,
+    Held,
 }
 
 impl Outbox {
@@ -114,6 +121,7 @@ impl Outbox {
         smarthost: Option<Arc<dyn Smarthost>>,
         fallbacks: Fallbacks,
         notifier: OwnerNotifier,
+        copy_check: Box<dyn CopyCheck>,
     ) -> Self {
         Self {
             store,
@@ -121,6 +129,8 @@ impl Outbox {
             smarthost,
             fallbacks,
             notifier,
+            copy_check,
+            last_held: Mutex::default(),
             schedule: Schedule::default(),
             local_schedule: Schedule::default(),
             sending: Mutex::default(),
@@ -201,6 +211,11 @@ impl Outbox {
         meter
             .f64_observable_gauge("facteur_outgoing_age")
             .with_callback(move |observer| observer.observe(outbox.outgoing_waiting().1.as_secs_f64(), &[]))
+            .build();
+        let outbox = Arc::clone(self);
+        meter
+            .u64_observable_gauge("facteur_outgoing_held")
+            .with_callback(move |observer| observer.observe(outbox.is_holding_mail().into(), &[]))
             .build();
     }
 
@@ -320,6 +335,7 @@ impl Outbox {
                 {
                     found.next.due = found.next.mail.earliest(now);
                 }
+                self.discount_hold(&mut found.next);
                 Ok(Some(found))
             }
             found => found,

@@ -13,7 +13,7 @@ use crate::fallback::Fallbacks;
 use crate::filter::DeliveryFilter;
 use crate::imapsieve::ImapSieve;
 use crate::inbound::Inbound;
-use crate::outgoing::{Outbox, OutgoingOptions};
+use crate::outgoing::{CopyCheck, Outbox, OutgoingOptions};
 use crate::owner_notices::OwnerNotifier;
 use crate::quota_warnings::{QuotaWarner, QuotaWarnings};
 use crate::script_failures::ScriptFailures;
@@ -53,6 +53,8 @@ pub struct DeliveryParts {
     pub smarthost: Option<Arc<dyn Smarthost>>,
     /// Trained when users move messages into or out of Junk.
     pub spam_filter: Option<Arc<dyn SpamFilter>>,
+    /// Says which queued mail a copy of the cluster may send instead.
+    pub copy_check: Box<dyn CopyCheck>,
 }
 
 /// The parts of delivery. Each owns its state and is given only the parts that it uses; each has a
@@ -97,6 +99,7 @@ impl DeliveryService {
             parts.smarthost,
             fallbacks.clone(),
             notifier.clone(),
+            parts.copy_check,
         ));
         let script_failures = Arc::new(ScriptFailures::new(
             store.clone(),

@@ -46,6 +46,7 @@ impl NodeTenants for Node {
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
             is_complete,
             has_links,
+            is_unconfirmed: self.backups.is_unconfirmed(),
             has_lists: self.store.feature_level() >= FeatureLevel::CONSOLE,
             has_identities: self.store.feature_level() >= FeatureLevel::IDENTITIES,
             keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,

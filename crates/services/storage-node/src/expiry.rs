@@ -88,10 +88,6 @@ impl Node {
         if self.store.feature_level() < FeatureLevel::SCRIPTS {
             return Ok(0);
         }
-        // The abandoned history may have taken a message out of Trash.
-        if self.backups.is_catching_up() {
-            return Ok(0);
-        }
         let cutoffs = self
             .options
             .retention
@@ -123,7 +119,11 @@ impl Node {
                 .replication()
                 .accounts(group, after, PAGE_ACCOUNTS)
                 .await?;
-            for account in &accounts {
+            // An abandoned history may have taken a message out of Trash.
+            for account in accounts
+                .iter()
+                .filter(|account| !self.backups.awaits_changes_of(**account))
+            {
                 match self.expire_account(group, *account, cutoffs, totals).await {
                     Ok(()) => {}
                     Err(error) if is_not_here(&error) || matches!(error, StoreError::NotLeader { .. }) => {

@@ -30,6 +30,7 @@ mod membership;
 mod node;
 mod options;
 mod reconciliation;
+mod recovery;
 mod redate;
 mod salvage;
 mod script_admin;
@@ -45,7 +46,7 @@ pub use account_store::{
     AccountLimit, BudgetOptions, ColdTier, SessionLimits, SessionShare, SharingOptions, UndeleteOptions,
 };
 pub use backup_service::{
-    BackupAge, BackupOptions, BackupService, BackupStats, NodeBackups, visit_interval_max,
+    BackupAge, BackupOptions, BackupService, BackupStats, NodeBackups, find_predecessor, visit_interval_max,
 };
 pub use delivery::{
     Decision, DeliveryFilter, ImplicitKeep, Incoming, Keep, KnownMailbox, NamedScript, OutgoingOptions,
@@ -64,6 +65,7 @@ pub use expiry::Retention;
 pub use membership::{LocalTopology, Membership};
 pub use node::{Node, NodeParts};
 pub use options::{NodeOptions, QuotaOptions};
+pub use recovery::{Recovered, Recovery, RecoveryError};
 pub use salvage::{QueuedMessage, StoredMailbox};
 pub use steady_clock::{SteadyClock, UnprovenTime};
 pub use sweep::ContentReport;

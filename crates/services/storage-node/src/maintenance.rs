@@ -53,10 +53,6 @@ impl Node {
         router: &AccountRouter,
         groups: &[GroupId],
     ) -> Result<u64, StoreError> {
-        // The abandoned history may have brought an account back.
-        if self.backups.is_catching_up() {
-            return Ok(0);
-        }
         let now = self.store.environment().expiry_now();
         let mut purged = 0;
         for &group in groups {
@@ -66,7 +62,10 @@ impl Node {
             let mut accounts = self.accounts(group).await?;
             while let Some(info) = accounts.try_next().await? {
                 let account = &info.account;
-                if !matches!(account.state, AccountState::Removed { purge_after } if purge_after <= now) {
+                let is_due =
+                    matches!(account.state, AccountState::Removed { purge_after } if purge_after <= now);
+                // An abandoned history may have brought it back.
+                if !is_due || self.backups.awaits_changes_of(account.id) {
                     continue;
                 }
                 match self.purge(router, &info).await {

@@ -94,11 +94,6 @@ impl Node {
             keys: parts.keys,
             signer: parts.signer,
         };
-        let delivery_parts = DeliveryParts {
-            filter: parts.filter,
-            smarthost: parts.smarthost,
-            spam_filter: parts.spam_filter,
-        };
         let store = AccountStore::new(options.for_store(), store_parts);
         let authenticator = Authenticator::new(
             store.clone(),
@@ -108,8 +103,14 @@ impl Node {
             parts.decoy,
         );
         let search = SearchService::new(store.clone(), options.for_search(), parts.text_indexes);
-        let delivery = DeliveryService::new(&store, options.for_delivery(), delivery_parts);
         let backups = NodeBackups::new(store.clone());
+        let delivery_parts = DeliveryParts {
+            filter: parts.filter,
+            smarthost: parts.smarthost,
+            spam_filter: parts.spam_filter,
+            copy_check: Box::new(Saved(backups.clone())),
+        };
+        let delivery = DeliveryService::new(&store, options.for_delivery(), delivery_parts);
         let offloader = options.offload.clone().map(|offload| {
             let saved = Box::new(Saved(backups.clone()));
             Arc::new(Offloader::new(store.clone(), offload, saved, options.blob_grace))
@@ -303,5 +304,11 @@ impl SavedBodies for Saved {
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
         self.0.bodies(owner, blobs)
+    }
+}
+
+impl delivery::CopyCheck for Saved {
+    fn may_share_mail(&self, queued: mailstore::time::Timestamp) -> BoxFuture<'_, bool> {
+        Box::pin(self.0.may_share_mail(queued))
     }
 }

@@ -176,7 +176,7 @@ impl Node {
     ///
     /// # Errors
     /// If this node does not lead a group. A retry changes the first accounts again, which is harmless.
-    pub async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
+    pub(crate) async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
         let commands = vec![match self.store.feature_level() >= FeatureLevel::IDENTITIES {
             true => AccountCommand::Numbering(NumberingCommand::TakeOver),
             false => AccountCommand::RenewUidValidity,

@@ -276,6 +276,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Age of the oldest message in the outgoing queue; 0 if it is empty.",
     )),
+    gauge(
+        "facteur_outgoing_held",
+        &[],
+        "1 while this node holds due mail that a copy of the cluster, or the running source of a restore, may send.",
+    ),
     counter(
         "facteur_outgoing_recipients",
         &[OUTGOING],

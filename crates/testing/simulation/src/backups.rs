@@ -56,6 +56,7 @@ pub fn backup_in_memory() -> BackupOptions {
             monthly: 0,
         },
         bytes_per_second_max: NonZeroU64::MAX,
+        has_identity_source: false,
     }
 }
 

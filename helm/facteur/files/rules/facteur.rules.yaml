@@ -406,6 +406,20 @@ groups:
             The smarthost of {{ $labels.job }} is not accepting some or all redirects and auto-replies. They are retried
             for several days, then bounced.
           runbook_url: docs/runbooks/ScriptMailWaits.md
+      - alert: OutgoingMailHeld
+        expr: >-
+          max by (namespace, job) (
+            facteur_outgoing_held unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Outgoing mail is held, because another cluster may send it"
+          description: >-
+            {{ $labels.job }} may be a copy, or was restored from a cluster that still ran. Its due mail waits for
+            `facteur backup claim`.
+          runbook_url: docs/runbooks/OutgoingMailHeld.md
       - alert: ScriptMailReturned
         expr: sum by (namespace, job) (increase(facteur_outgoing_returned_total[1h])) > 10
         for: 5m

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{ALICE, await_catch_up, back_up, revert_and, run, saving_to, take_snapshot};
 
-fn schedule(client: &mut Jmap, to: &str) -> String {
+pub(super) fn schedule(client: &mut Jmap, to: &str) -> String {
     let identity = client.call("Identity/get", json!({})).expect("identities")["list"][0]["id"].take();
     let draft = json!({ "mailboxIds": { client.mailbox("inbox").expect("a mailbox"): true }, "from": [{ "email": ALICE }] });
     let email = client

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use mailstore::ids::NodeId;
+use topology::{BackupState, Predecessor};
 
 use crate::ClusterState;
 use crate::fix::Fix;
@@ -69,7 +70,7 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
                 )
             }
             false if cluster.state.topology.backup.has_yielded => (
-                "backups have stopped and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
+                "backups have stopped, queued mail is held and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
                 after_yielding(cluster),
             ),
             false => ("backups do not work", test_destination(cluster, found.first)),
@@ -110,13 +111,13 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
             .any(|fork| fork.point().is_some());
         let (text, advice) = match &state.awaited.addresses {
             Some(missing) if missing.is_empty() => ("the catch-up is done, but its result is not in the backup yet".to_owned(), FOLLOW.to_owned()),
-            Some(missing) => (format!("the catch-up has failed for {} of the addresses and aliases; mail to the missing ones is deferred", missing.len()), format!("{LIST_FAILURES} {GIVE_UP}")),
+            Some(missing) => (format!("the catch-up has failed for {} of the addresses and aliases; mail to the missing ones is deferred", missing.len()), format!("{LIST_FAILURES} {} {GIVE_UP}", what_waits(state))),
             None => {
                 let has = if is_behind { "has" } else { "may have" };
                 let advice = if !state.job.is_enabled() || state.has_yielded {
                     format!("Get them back once the backup destination works. {GIVE_UP}")
                 } else if state.job.has_failed {
-                    format!("{LIST_FAILURES} {GIVE_UP}")
+                    format!("{LIST_FAILURES} {} {GIVE_UP}", what_waits(state))
                 } else if state.job.begun > state.job.ended {
                     format!("The cluster is merging them. {FOLLOW}")
                 } else {
@@ -129,7 +130,7 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
     });
     let conflicts = (state.job.conflicts > 0).then(|| {
         let fix = Fix::new(
-            "List them, keep the output, and decide each. They are listed only once.",
+            "List them, and decide each. With `--dry-run`, the command lists them again later.",
             CATCH_UP,
         );
         Problem::new(
@@ -138,7 +139,52 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
             fix,
         )
     });
-    restores.chain(catch_up).chain(conflicts).collect()
+    let doubts = predecessor(state).into_iter().chain(held_mail(state));
+    doubts.chain(restores).chain(catch_up).chain(conflicts).collect()
+}
+
+fn what_waits(state: &BackupState) -> String {
+    let whose = if state.awaited.accounts.is_some() {
+        "the failed accounts"
+    } else {
+        "all accounts"
+    };
+    format!(
+        "Until then, the scheduled mail, expiry and purge of {whose} wait, and so do new groups and the pruning of the backup."
+    )
+}
+
+fn predecessor(state: &BackupState) -> Option<Problem> {
+    const IF_NEW: &str = "If this cluster replaces no lost one, run `facteur backup catch-up --give-up`.";
+    let (cause, fix) = match state.predecessor.filter(|_| state.restores.is_empty())? {
+        Predecessor::Unknown => (
+            "has yet to read its backup",
+            Fix::new(
+                format!("Make the backup destination work. {IF_NEW}"),
+                "facteur config check --connect",
+            ),
+        ),
+        Predecessor::Found(cluster) => (
+            "has found another one in its backup",
+            Fix::new(
+                format!("Restore that cluster's accounts. {IF_NEW}"),
+                format!("facteur restore --all --from {cluster}"),
+            ),
+        ),
+    };
+    let text = format!("{DEFERRED} and logins create no accounts, because this new cluster {cause}");
+    Some(Problem::new(Check::Backups, &text, fix))
+}
+
+fn held_mail(state: &BackupState) -> Option<Problem> {
+    state.restored_mail_until?;
+    let advice = "In a drill, leave it so. Otherwise stop that cluster, and then send the mail from here.";
+    let text = "restored outgoing mail is held, because the cluster that it came from was still running";
+    Some(Problem::new(
+        Check::Backups,
+        text,
+        Fix::new(advice, "facteur backup claim"),
+    ))
 }
 
 fn after_yielding(cluster: &Diagnosis) -> Fix {

@@ -38,7 +38,7 @@ calls! {
 messages! {
     DomainLookup => DomainResponse {
         is_supported => supported, is_complete => complete, keeps_borders, has_identities, has_links => links_complete, has_lists,
-        domain => encoded_domain,
+        is_unconfirmed, domain => encoded_domain,
     };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes };
     Member => DomainMember { account, storage_bytes, is_team => team, name };

@@ -121,6 +121,18 @@ pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<Quot
     })
 }
 
+/// Returns the deleted messages that an administrator has removed.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn removed_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
+    let removals = all_removals(rows)?;
+    Ok(removals
+        .iter()
+        .flat_map(|(_, removal)| removal.uids.iter().chain(removal.withheld.iter()))
+        .collect())
+}
+
 /// Returns the deleted messages that an ordinary undelete skips.
 fn hidden_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
     let mut hidden = UidSet::new();

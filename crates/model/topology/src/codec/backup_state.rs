@@ -4,11 +4,11 @@ use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
-use mailstore::{ClusterId, GroupId, NodeId, Takeover};
+use mailstore::{AccountId, ClusterId, GroupId, NodeId, Takeover};
 
 use super::proto::backup_step::Step;
 use super::{DecodeError, proto};
-use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks};
+use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, Predecessor};
 use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
 
 const INVALID: DecodeError = DecodeError::Field("backup state");
@@ -28,6 +28,11 @@ pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
         is_unforced: state.is_unforced,
         job: (state.job != CatchUpJob::default()).then(|| write_job(state.job)),
         awaited: (state.awaited != Awaited::default()).then(|| write_awaited(&state.awaited)),
+        predecessor: state.predecessor.map(|predecessor| match predecessor {
+            Predecessor::Unknown => Bytes::new(),
+            Predecessor::Found(cluster) => write_cluster(&cluster),
+        }),
+        restored_mail_until: state.restored_mail_until.map_or(0, |time| time.0),
     })
 }
 
@@ -45,6 +50,11 @@ pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError
         is_unforced: wire.is_unforced,
         job: wire.job.map(read_job).unwrap_or_default(),
         awaited: wire.awaited.as_ref().map(read_awaited).unwrap_or_default(),
+        predecessor: wire
+            .predecessor
+            .as_ref()
+            .map(|cluster| read_cluster(cluster).map_or(Predecessor::Unknown, Predecessor::Found)),
+        restored_mail_until: (wire.restored_mail_until > 0).then_some(Timestamp(wire.restored_mail_until)),
     })
 }
 
@@ -65,6 +75,9 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
         BackupStep::MarkUnforced => Step::MarkUnforced(true),
         BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
         BackupStep::Claim(claim) => Step::Claim(claim.0),
+        BackupStep::FindPredecessor(cluster) => Step::FindPredecessor(write_cluster(cluster)),
+        BackupStep::ForgetPredecessor => Step::ForgetPredecessor(true),
+        BackupStep::HoldRestoredMail(until) => Step::HoldRestoredMail(until.0),
         BackupStep::CatchUp(step) => match step.clone() {
             CatchUpStep::Enable => Step::EnableJob(true),
             CatchUpStep::Request(pass) => Step::RequestPass(pass),
@@ -101,6 +114,9 @@ pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeErr
         Step::MarkUnforced(_) => BackupStep::MarkUnforced,
         Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),
         Step::Claim(claim) => BackupStep::Claim(Timestamp(claim)),
+        Step::FindPredecessor(cluster) => BackupStep::FindPredecessor(read_cluster(&cluster)?),
+        Step::ForgetPredecessor(_) => BackupStep::ForgetPredecessor,
+        Step::HoldRestoredMail(until) => BackupStep::HoldRestoredMail(Timestamp(until)),
         Step::EnableJob(_) => BackupStep::CatchUp(CatchUpStep::Enable),
         Step::RequestPass(pass) => BackupStep::CatchUp(CatchUpStep::Request(pass)),
         Step::BeginPass(pass) => BackupStep::CatchUp(CatchUpStep::Begin(pass)),
@@ -152,14 +168,26 @@ fn write_awaited(awaited: &Awaited) -> proto::Awaited {
             .map(|name| name.as_str().to_owned())
             .collect(),
         released: awaited.released.iter().map(ToString::to_string).collect(),
+        lists_accounts: awaited.accounts.is_some(),
+        accounts: awaited
+            .accounts
+            .iter()
+            .flatten()
+            .map(|account| Bytes::copy_from_slice(&account.0))
+            .collect(),
     }
 }
 
 /// A name that cannot be parsed is one that no lookup asks for, and must not make the topology unreadable.
 fn read_awaited(wire: &proto::Awaited) -> Awaited {
     let addresses = wire.addresses.iter().filter_map(|text| Address::parse(text));
+    let accounts = wire
+        .accounts
+        .iter()
+        .map(|id| id[..].try_into().ok().map(AccountId));
     Awaited {
         addresses: wire.lists_addresses.then(|| addresses.collect()),
+        accounts: wire.lists_accounts.then(|| accounts.collect()).flatten(),
         domains: wire
             .domains
             .iter()

@@ -135,14 +135,16 @@ impl Restorer {
         mut may_lack_accounts: bool,
     ) -> Result<(), StoreError> {
         let has_forks = !forks.open.is_empty();
+        let has_accounts = spread.inventory.lock().has_accounts;
         if !has_forks {
-            self.settle_deferral(may_lack_accounts, &spread.report).await?;
+            self.settle_deferral(may_lack_accounts, has_accounts, &spread.report)
+                .await?;
         }
         spread.run(RestoreStage::Mail).await?;
         let mut report = spread.report;
         if has_forks && !self.request.is_dry_run {
             may_lack_accounts |= !self.adopt(forks, report.get_mut()).await?;
-            self.settle_deferral(may_lack_accounts, &report).await?;
+            self.settle_deferral(may_lack_accounts, true, &report).await?;
         }
         let mut report = report.into_inner();
         let found = spread.inventory.into_inner();

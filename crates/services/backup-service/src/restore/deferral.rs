@@ -67,6 +67,7 @@ impl Restorer {
     pub(super) async fn settle_deferral(
         &self,
         may_lack_accounts: bool,
+        has_accounts: bool,
         report: &parking_lot::Mutex<Target>,
     ) -> Result<(), StoreError> {
         if !self.defers_mail() {
@@ -75,6 +76,12 @@ impl Restorer {
         if may_lack_accounts {
             report.lock().fail(STILL_DEFERRING.to_owned());
             return Ok(());
+        }
+        if has_accounts && !self.is_own {
+            self.service
+                .backups
+                .forget_predecessor("they are restored")
+                .await?;
         }
         self.service
             .backups

@@ -138,6 +138,7 @@ impl Restorer {
             };
             content = DeliveryContent::Stored(stored);
         }
+        Box::pin(self.hold_if_source_runs(target)).await?;
         let delivery = NewDelivery {
             // If it fails, the account is searched for the message, and keeps it unless it is there.
             outgoing: vec![OutgoingMail {

@@ -6,10 +6,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use mailstore::time::Timestamp;
 use mailstore::{ClusterId, NodeId};
 
 use super::node_marker::NODES;
-use super::{CLUSTERS, MARKER, Repository, Writer};
+use super::{CLUSTERS, MARKER, Repository, Writer, WriterId};
 use crate::BackupKey;
 use crate::BackupLocation;
 use crate::error::{Error, Result};
@@ -49,18 +50,30 @@ impl Destination {
     /// # Errors
     /// As [`open`](Self::open), [`Error::Superseded`], or when the destination is not writable.
     pub async fn attach(&self, cluster: ClusterId, node: NodeId, writer: Writer) -> Result<Repository> {
-        let repository = self.open(cluster).await?.written_by(writer).await?;
+        let mut repository = self.open(cluster).await?.written_by(writer).await?;
+        let id = self.blocking(Self::writer_id).await?;
+        repository.writer_id = Some(id);
+        if writer.claim > Timestamp(0) {
+            repository.withdraw_yield(id).await;
+        }
         let repository = repository
-            .with_node_marker(
-                node,
-                &self.blocking(Self::place).await?,
-                self.directory().is_some(),
-            )
+            .with_node_marker(node, &place(id), self.directory().is_some())
             .await?;
         if let Err(error) = self.blocking(Self::record).await {
             tracing::warn!(%error, "failed to record the backup directory; an unmounted share may go unnoticed");
         }
         Ok(repository)
+    }
+
+    /// Records that this node has yielded to a copy. Where both have extended a timeline, readers then follow the copy.
+    ///
+    /// # Errors
+    /// When the destination is not writable.
+    pub async fn record_yield(&self, cluster: ClusterId) -> Result<()> {
+        self.open(cluster)
+            .await?
+            .record_yield(self.blocking(Self::writer_id).await?)
+            .await
     }
 
     /// Returns whether a node last wrote to the repository from another place. In the same place, the lock of the data directory proves that
@@ -69,7 +82,7 @@ impl Destination {
     /// # Errors
     /// When the destination does not respond.
     pub async fn has_moved(&self, repository: &Repository, node: NodeId, writer: Writer) -> Result<bool> {
-        let place = self.blocking(Self::place).await?;
+        let place = place(self.blocking(Self::writer_id).await?);
         let prefix = format!("{}-{writer}-", node.0);
         let markers = repository.node_markers().await?;
         Ok(markers
@@ -78,8 +91,8 @@ impl Destination {
             .any(|rest| !rest.starts_with(&place)))
     }
 
-    /// Identifies the data directory during this boot of the machine. Where that is unknown, every place is a new one.
-    fn place(&self) -> Result<String> {
+    /// Where the machine's boot is unknown, every ID is a new one.
+    fn writer_id(&self) -> Result<WriterId> {
         let directory = fs::metadata(&self.data_dir).map_err(|source| Error::io(&self.data_dir, source))?;
         let boot = fs::read(BOOT_ID_FILE).unwrap_or_else(|_| packs::file::new_id().to_vec());
         let parts = [
@@ -87,7 +100,10 @@ impl Destination {
             &directory.dev().to_be_bytes(),
             &directory.ino().to_be_bytes(),
         ];
-        Ok(format!("{:.16}", blake3::hash(&parts.concat()).to_hex().as_str()))
+        let hash = blake3::hash(&parts.concat());
+        Ok(WriterId(u64::from_be_bytes(
+            hash.as_bytes().first_chunk().copied().unwrap_or_default(),
+        )))
     }
 
     pub(super) fn directory(&self) -> Option<&Path> {
@@ -157,6 +173,11 @@ impl Destination {
         };
         write().map_err(|source| Error::io(&record, source))
     }
+}
+
+/// Returns the *place* in a node marker's name.
+fn place(id: WriterId) -> String {
+    format!("{:016x}", id.0)
 }
 
 impl Repository {

@@ -2,7 +2,7 @@
 //!
 //! `clusters/ID/takeovers/` holds empty files. Each recovery leaves its number, which is also the first term of the new history, so the
 //! term in a file's name tells which history wrote it. A recovery also asks there whether a node still uses the destination.
-//! An operator's choice between two copies of one history leaves a *claim*.
+//! An operator's choice between two copies of one history leaves a *claim*, and a node that has yielded to a copy says so.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -28,6 +28,10 @@ const NODE_QUESTION: &str = "node-";
 const CLAIM: &str = "claim-";
 /// Precedes the number of an abandoned history that a later one has caught up with.
 const CAUGHT_UP: &str = "caught-up-";
+/// Precedes the number of a takeover whose cluster has merged or given up all earlier histories.
+const SETTLED: &str = "settled-";
+/// Precedes a [`WriterId`].
+const YIELDED: &str = "yielded-";
 const ANSWER: &str = "answer-";
 const ANSWER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -56,6 +60,10 @@ impl Writer {
     }
 }
 
+/// Identifies a data directory during one boot of its machine, which tells a node from its copies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct WriterId(pub(crate) u64);
+
 /// The recoveries that a destination knows of.
 #[derive(Clone, Debug, Default)]
 pub struct Takeovers {
@@ -64,6 +72,8 @@ pub struct Takeovers {
     /// The highest claim.
     claimant: Writer,
     caught_up: BTreeSet<Takeover>,
+    settled: BTreeSet<Takeover>,
+    yielded: BTreeSet<WriterId>,
 }
 
 /// When each later history of a group began to write. What an earlier one wrote afterwards is *superseded*.
@@ -77,11 +87,12 @@ impl Takeovers {
             Some((Takeover(number.unwrap_or(name).parse().ok()?), number.is_none()))
         };
         let after = |prefix| names.iter().filter_map(move |name| name.strip_prefix(prefix));
+        let numbers = |prefix| after(prefix).filter_map(|number| number.parse().ok());
         Self {
             claimant: after(CLAIM).filter_map(Writer::parse).max().unwrap_or_default(),
-            caught_up: after(CAUGHT_UP)
-                .filter_map(|number| number.parse().ok().map(Takeover))
-                .collect(),
+            caught_up: numbers(CAUGHT_UP).map(Takeover).collect(),
+            settled: numbers(SETTLED).map(Takeover).collect(),
+            yielded: numbers(YIELDED).map(WriterId).collect(),
             numbers: names.iter().filter_map(parse).collect(),
         }
     }
@@ -96,6 +107,19 @@ impl Takeovers {
     #[must_use]
     pub fn is_caught_up(&self, term: u64) -> bool {
         self.caught_up.contains(&self.of_term(term))
+    }
+
+    /// Returns whether a history was merged or given up before a takeover.
+    pub(crate) fn is_settled(&self, history: Takeover, before: Takeover) -> bool {
+        self.is_caught_up(history.0)
+            || self
+                .settled
+                .iter()
+                .any(|number| history < *number && *number < before)
+    }
+
+    pub(crate) fn has_yielded(&self, writer: Option<WriterId>) -> bool {
+        writer.is_some_and(|writer| self.yielded.contains(&writer))
     }
 
     /// Returns whether the destination knows of a takeover.
@@ -191,6 +215,31 @@ impl Repository {
             Bytes::new(),
         )
         .await
+    }
+
+    /// Records that the cluster of a takeover needs nothing more of the earlier histories, so that a later recovery merges none of them.
+    ///
+    /// # Errors
+    /// When the destination is not writable.
+    pub async fn record_settled(&self, number: Takeover) -> Result<()> {
+        self.put(
+            &self.takeover_path(&format!("{SETTLED}{}", number.0)),
+            Bytes::new(),
+        )
+        .await
+    }
+
+    pub(crate) async fn record_yield(&self, writer: WriterId) -> Result<()> {
+        self.put(&self.yield_path(writer), Bytes::new()).await
+    }
+
+    pub(super) async fn withdraw_yield(&self, writer: WriterId) {
+        // Backups work without the permission to delete.
+        drop(self.files.delete(&self.yield_path(writer)).await);
+    }
+
+    fn yield_path(&self, writer: WriterId) -> Path {
+        self.takeover_path(&format!("{YIELDED}{}", writer.0))
     }
 
     /// Returns a claim that outranks all others, and follows all timelines.

@@ -1,14 +1,11 @@
 //! Decides whether a message that a user has scheduled may leave, now that it is due. Much can have changed since its submission.
 
-use std::time::Duration;
-
 use account_store::tables;
 use accounts::AccountRouter;
-use mailstore::command::{Command, Subject};
 use mailstore::emails::SendRefusal;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::login::Protocols;
-use mailstore::outgoing::{Outgoing, OutgoingCommand};
+use mailstore::outgoing::Outgoing;
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
@@ -17,9 +14,6 @@ use smarthost::{RecipientResult, Refusal};
 use super::Outbox;
 use super::report::{NOT_ALLOWED, OVER_BUDGET};
 use crate::queues::AccountQueue;
-
-/// How long postponed mail waits. The mail behind it leaves meanwhile.
-const PAUSE: Duration = Duration::from_secs(30);
 
 enum Verdict {
     Send,
@@ -46,16 +40,7 @@ impl Outbox {
                 if Some(outgoing.due) <= outgoing.mail.hold_until() {
                     tracing::info!(account = %queue.account, number = number.0, reason, "postponed scheduled mail");
                 }
-                let due = self.store.steady_now().after(PAUSE);
-                let postpone = OutgoingCommand::RecordAttempt {
-                    number,
-                    attempts: 0,
-                    due,
-                    last_result: Some(reason.to_owned()),
-                };
-                self.store
-                    .propose_for(Subject::Account(queue.account), None, Command::Outgoing(postpone))
-                    .await?;
+                self.postpone(queue.account, outgoing, reason).await?;
             }
             Verdict::Refuse(status) => {
                 let results =
@@ -76,7 +61,7 @@ impl Outbox {
         account: AccountId,
         outgoing: &Outgoing,
     ) -> Result<Verdict, StoreError> {
-        if self.awaits_backup(outgoing) {
+        if self.awaits_backup(account, outgoing) {
             return Ok(Verdict::Postpone(
                 "held: the backup may show that it was cancelled or sent",
             ));
@@ -110,7 +95,7 @@ impl Outbox {
     }
 
     /// Returns whether an abandoned history that knew this mail has yet to be merged.
-    fn awaits_backup(&self, outgoing: &Outgoing) -> bool {
+    fn awaits_backup(&self, account: AccountId, outgoing: &Outgoing) -> bool {
         let Some((label, known)) = outgoing
             .mail
             .submission
@@ -125,6 +110,7 @@ impl Outbox {
             .forks
             .keys()
             .any(|takeover| Timestamp(label.submitted).seconds() <= takeover.0);
-        precedes_fork || (is_restored && !known.backup.restores.is_empty())
+        (precedes_fork && known.backup.awaits_changes_of(account))
+            || (is_restored && !known.backup.restores.is_empty())
     }
 }

@@ -103,7 +103,11 @@ impl Outbox {
         else {
             return Ok(());
         };
-        if self.give_up_throttled(router, queue, &outgoing).await {
+        let is_held = self
+            .hold_if_shared(queue.account, &outgoing)
+            .await
+            .map_err(SendFailure::Storage)?;
+        if is_held || self.give_up_throttled(router, queue, &outgoing).await {
             return Ok(());
         }
         let connected = self.connected(kept.take()).await;
@@ -187,14 +191,19 @@ impl Outbox {
                     .after(options.pause_max)
                     <= self.store.environment().expiry_now()
             };
-            let Some(outgoing) =
+            let Some(mut outgoing) =
                 oldest.filter(|queued| is_overdue(queued) || queued.mail.hold_until().is_some())
             else {
                 return has_given_up;
             };
             after = Some(outgoing.number);
-            if !is_overdue(&outgoing) || outgoing.due > now || outgoing.mail.route() == Route::Local {
-                // It is scheduled, the previous leader may still be sending it, or it needs no smarthost.
+            self.discount_hold(&mut outgoing);
+            if !is_overdue(&outgoing)
+                || outgoing.due > now
+                || outgoing.mail.route() == Route::Local
+                || self.is_shared(&outgoing).await
+            {
+                // It is scheduled, the previous leader may still be sending it, it needs no smarthost, or it is held.
                 continue;
             }
             let unreachable = RecipientResult::Deferred(Refusal::local("4.4.1"));

@@ -58,6 +58,10 @@ impl Outbox {
         let Some(mut outgoing) = next.filter(|next| next.due <= self.store.steady_now()) else {
             return Ok(());
         };
+        // A target's script could send it on.
+        if self.hold_if_shared(queue.account, &outgoing).await? {
+            return Ok(());
+        }
         let mut targets = std::mem::take(&mut outgoing.mail.recipients);
         let unbound = targets.iter().filter(|target| target.account.is_none());
         let unbound: BTreeSet<_> = unbound.map(|target| target.address.clone()).collect();

@@ -153,10 +153,15 @@ impl Site {
 
     /// As [`new`](Self::new), with changes before the machines start.
     pub(crate) async fn with(machines: usize, adjust: impl FnOnce(&mut World)) -> Self {
+        Self::boot(machines, false, adjust).await
+    }
+
+    async fn boot(machines: usize, has_topology: bool, adjust: impl FnOnce(&mut World)) -> Self {
         let smarthost = FakeSmarthost::default();
         let mut world = World::new(&WorldOptions {
             machines,
             groups: 1,
+            has_topology,
             ..WorldOptions::single(5)
         });
         adjust(&mut world);
@@ -490,4 +495,48 @@ async fn mail_that_was_queued_under_a_fast_clock_leaves_after_its_correction() {
         .with_maintenance(tokio::time::sleep(Duration::from_mins(2)))
         .await;
     assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_sends_nothing_that_it_shares_and_lets_nothing_expire() {
+    let site = Site::boot(1, true, |world| {
+        let machine = world.machine_mut("node-1");
+        machine.backup = Some(simulation::backup_in_memory());
+        let options = &mut machine.options.node.outgoing;
+        (options.lifetime, options.pause_max) = (HOUR / 12, HOUR / 60);
+    })
+    .await;
+    let queue = async |to| {
+        site.enqueue_one(mail(
+            &[to],
+            DeliveryContent::Inline(Bytes::from_static(b"\r\ntext\r\n")),
+        ))
+        .await
+    };
+    site.smarthost.set_down(true);
+    queue("shared").await;
+    let yields = topology::Command::Backup(topology::BackupStep::Yield(mailstore::time::Timestamp(0)));
+    until("the yield", async || {
+        site.world.administrator().submit(&yields).await.ok()?.ok()
+    })
+    .await;
+    tokio::time::sleep(HOUR / 6).await;
+    site.smarthost.set_down(false);
+    queue("own").await;
+    tokio::time::sleep(HOUR / 30).await;
+    assert_eq!(site.smarthost.recipients(), ["own@example.net"]);
+
+    // One failed attempt after the hold does not return it.
+    site.smarthost.set_down(true);
+    let backups = storage_node::BackupService::new(&site.world.first_running().node, site.world.router());
+    mailstore::ports::backup::Backups::backup_claim(&backups)
+        .await
+        .expect("claimed");
+    tokio::time::sleep(HOUR / 60).await;
+    site.smarthost.set_down(false);
+    site.all_sent().await;
+    assert_eq!(
+        site.smarthost.recipients(),
+        ["own@example.net", "shared@example.net"]
+    );
 }

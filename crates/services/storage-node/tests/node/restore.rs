@@ -127,6 +127,7 @@ impl Site {
                 monthly: 0,
             },
             bytes_per_second_max: NonZeroU64::MAX,
+            has_identity_source: false,
         };
         running.node.enable_backups(options, running.replicas.clone());
         let backups = BackupService::new(&running.node, world.router());

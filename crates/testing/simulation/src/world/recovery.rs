@@ -2,7 +2,7 @@
 
 use mailstore::Takeover;
 use replicas::Environment;
-use storage_node::NodeBackups;
+use storage_node::Recovery;
 
 use super::World;
 
@@ -22,28 +22,30 @@ impl World {
             None => None,
         };
         let mut highest = known.takeover.0.max(known.epoch.0);
+        let mut last_group = None;
         if let Some(repository) = &repository {
+            last_group = repository.groups().await.expect("a listing").pop();
             highest = highest.max(repository.takeovers().await.expect("a listing").highest().0);
         }
         let takeover = Takeover::after(highest, machine.environment.now());
         let started = machine.start(&self.layout, &self.nodes, &self.network, Some(takeover));
         let running = Box::pin(started).await.expect("the replicas start alone");
         let replicas = &running.replicas;
-        replicas
-            .force_single_voter(takeover)
-            .await
-            .expect("a new topology");
         running.node.adopt_slots(known.slots.clone());
-        running.node.renew_uid_validity().await.expect("renewed accounts");
-        replicas.finish_recovery(false, true).await.expect("open forks");
+        let recovery = Recovery {
+            takeover,
+            last_group,
+            is_forced: false,
+            catches_up: true,
+            reaches_backup: repository.is_some(),
+        };
+        let recovered = running
+            .node
+            .recover(replicas, recovery)
+            .await
+            .expect("a recovery");
+        assert_eq!(recovered.comparison_failure, None);
         if let Some(repository) = repository {
-            let backups: &NodeBackups = running.node.as_ref();
-            for step in backups.compare_forks(replicas).await.expect("a comparison") {
-                replicas
-                    .commit_recovered(step)
-                    .await
-                    .expect("a recorded comparison");
-            }
             repository
                 .record_takeover(takeover, true)
                 .await

@@ -21,6 +21,8 @@ use crate::restore::successor::is_served;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
 
+const UNFINISHED: &str = "a recovery has interrupted its restore; repeat that, unless it was a catch-up";
+
 /// An account in the backup. Its present rows are those of the [`Target`].
 #[derive(Clone, Copy)]
 pub(super) struct Sides<'a> {
@@ -55,7 +57,7 @@ impl CatchUp<'_> {
             let outcome = self.read_and_merge(&mut target, group, stage).await;
             self.pass.keep_conflicts(&mut target).await?;
             if outcome.is_err() || target.has_failures() {
-                self.pass.lacks(group.addresses_of(id).await);
+                self.pass.fails(target.id, group.addresses_of(id).await);
                 let mut findings = self.findings.lock();
                 findings.failed_accounts.insert(id);
                 findings.failed_groups.insert(group.id);
@@ -89,6 +91,13 @@ impl CatchUp<'_> {
         };
         let account = &tables::account(&state.rows)?;
         target.step.address = Some(account.address.clone());
+        // It has never served in that history. What was being restored into it is in an earlier one, or in another backup.
+        if account.is_being_restored() {
+            if stage == Stage::Mail {
+                target.note(UNFINISHED);
+            }
+            return Ok(());
+        }
         let saved = Saved {
             id,
             account,

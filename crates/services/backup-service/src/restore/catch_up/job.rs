@@ -83,8 +83,7 @@ impl CatchUp {
             self.service
                 .run_numbered_pass(&self.agent, state.job.begun + 1)
                 .await?;
-        } else if may_start && self.closed != state.settled {
-            self.agent.close_discarded_forks().await.map_err(store_error)?;
+        } else if self.closed != state.settled && self.service.backups.settle_histories().await? {
             self.closed = state.settled;
         }
         Ok(())
@@ -170,6 +169,9 @@ impl BackupService {
                 self.backups.compare_again().await?;
                 return self.follow(agent, &writable, &mut progress).await;
             }
+            if is_dry_run {
+                send_seen_conflicts(&repository, job(agent).seen, &mut progress).await?;
+            }
             Restorer::for_catch_up(self, repository, is_dry_run, progress)
                 .run_pass(None)
                 .await
@@ -242,6 +244,53 @@ fn failure(text: String) -> RestoreProgress {
     }
 }
 
+/// Repeats, as notes, the conflicts that an operator has already received.
+async fn send_seen_conflicts(
+    repository: &Repository,
+    seen: u64,
+    progress: &mut ProgressSender<RestoreProgress>,
+) -> Result<(), StoreError> {
+    let mut reports = repository.reports().await.map_err(store_error)?;
+    reports.retain(|name| name.has_conflicts && name.pass <= seen);
+    for name in reports {
+        for step in read_report(repository, name).await? {
+            let notes = Vec::from_iter(
+                step.conflicts
+                    .iter()
+                    .map(|conflict| format!("earlier conflict: {conflict}")),
+            );
+            if !notes.is_empty() {
+                let RestoreProgress { address, as_of, .. } = step;
+                send_progress(
+                    progress,
+                    RestoreProgress {
+                        address,
+                        as_of,
+                        notes,
+                        is_done: true,
+                        ..RestoreProgress::default()
+                    },
+                )
+                .await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn read_report(repository: &Repository, name: ReportName) -> Result<Vec<RestoreProgress>, StoreError> {
+    match repository.read_report(name).await {
+        Err(error) if error.is_loss() => Ok(vec![RestoreProgress {
+            is_done: true,
+            conflicts: vec![format!(
+                "a report is lost, so only the nodes' logs have its conflicts: {error}"
+            )],
+            ..RestoreProgress::default()
+        }]),
+        steps => steps.map_err(store_error),
+    }
+}
+
 /// Returns whether it has sent a failure. Those of an earlier pass are left out, because the last one has tried again.
 async fn send_report(
     repository: &Repository,
@@ -249,18 +298,8 @@ async fn send_report(
     is_last_pass: bool,
     progress: &mut ProgressSender<RestoreProgress>,
 ) -> Result<bool, StoreError> {
-    let steps = match repository.read_report(name).await {
-        Err(error) if error.is_loss() => vec![RestoreProgress {
-            is_done: true,
-            conflicts: vec![format!(
-                "a report is lost, so only the nodes' logs have its conflicts: {error}"
-            )],
-            ..RestoreProgress::default()
-        }],
-        steps => steps.map_err(store_error)?,
-    };
     let mut has_failure = false;
-    for mut step in steps {
+    for mut step in read_report(repository, name).await? {
         if !is_last_pass && !step.failures.is_empty() {
             step = RestoreProgress {
                 failures: Vec::new(),

@@ -1,10 +1,13 @@
 //! Catches up with the creation, rename and removal of accounts.
 
+use std::time::Duration;
+
 use account_store::tables;
 use mailstore::account::{Account, AccountState};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::domain::DomainName;
 use mailstore::ports::Administration;
+use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::rows::MemoryRows;
 
@@ -15,8 +18,10 @@ use crate::restore::removed::{is_former, purge_time};
 use crate::restore::successor::is_served;
 use crate::restore::target::Target;
 
-const SUSPENDED_INSTEAD: &str =
-    "it is suspended here and keeps its mail; `facteur account remove` removes it";
+/// How long an account that the abandoned history has given up is kept: until an operator decides.
+const UNDECIDED_TIME: Duration = Duration::from_hours(100 * 365 * 24);
+const KEPT: &str =
+    "it is removed here, and keeps its mail until `facteur account purge` or `facteur account restore`";
 const ADDRESS_TAKEN: &str = "another account has this address here; rename that account or remove its alias, and repeat the command. \
     That account keeps the mail that it has received; `facteur export` and `facteur import` transfer it";
 
@@ -170,7 +175,7 @@ impl CatchUp<'_> {
         Ok(is_back)
     }
 
-    /// Removes an account as the abandoned history has, unless that would delete mail which that history never had, or at once.
+    /// Removes an account as the abandoned history has, but without a purge that would delete mail which that history never had, or at once.
     pub(super) async fn remove_if_due(
         &self,
         target: &mut Target,
@@ -184,23 +189,36 @@ impl CatchUp<'_> {
         if !merge::is_due(target, "removal", was_removed.as_ref(), &true, &false) {
             return Ok(());
         }
-        if has_own_mail || purge_after <= self.restorer.began {
-            target.conflict(format!("removed in the backup; {SUSPENDED_INSTEAD}"));
-            return Ok(());
-        }
         let present = tables::account(&target.rows)?;
-        let outcome = self
-            .perform(
-                self.restorer
-                    .service
-                    .router
-                    .restore_removal(&present, purge_after),
-            )
-            .await;
-        target.record("removal", outcome)
+        if has_own_mail || purge_after <= self.restorer.began {
+            return self.keep_removed(target, &present, "removed").await;
+        }
+        self.remove(target, &present, purge_after).await
     }
 
-    /// Suspends an account that the abandoned history has purged.
+    async fn remove(
+        &self,
+        target: &mut Target,
+        present: &Account,
+        purge_after: Timestamp,
+    ) -> Result<(), StoreError> {
+        let removal = self.restorer.service.router.restore_removal(present, purge_after);
+        target.record("removal", self.perform(removal).await)
+    }
+
+    /// Makes an account accept no mail, and deletes none.
+    async fn keep_removed(
+        &self,
+        target: &mut Target,
+        present: &Account,
+        fate: &str,
+    ) -> Result<(), StoreError> {
+        target.conflict(format!("{fate} in the backup; {KEPT}"));
+        self.remove(target, present, self.restorer.began.after(UNDECIDED_TIME))
+            .await
+    }
+
+    /// Removes an account that the abandoned history has purged.
     pub(super) async fn close_purged(
         &self,
         target: &mut Target,
@@ -211,8 +229,7 @@ impl CatchUp<'_> {
             && is_served(&tables::account(at_fork)?)
         {
             target.step.address = Some(present.address.clone());
-            self.suspend(target, &present).await?;
-            target.conflict(format!("purged in the backup; {SUSPENDED_INSTEAD}"));
+            self.keep_removed(target, &present, "purged").await?;
         }
         Ok(())
     }

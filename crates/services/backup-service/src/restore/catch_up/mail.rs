@@ -50,6 +50,8 @@ struct Plan {
     unmatched: Messages,
     /// How many messages that have been deleted here were filed in each saved mailbox.
     filed_and_deleted: BTreeMap<MailboxId, u64>,
+    /// The present messages that the abandoned history has deleted.
+    undeleted: Vec<EmailId>,
     /// Present messages by their mailbox, and the saved mailbox to which they go.
     moves: BTreeMap<(MailboxId, MailboxId), UidSet>,
     /// The changes of flags in each present mailbox.
@@ -61,6 +63,9 @@ impl CatchUp<'_> {
     pub(super) async fn merge_mail(&self, target: &mut Target, sides: Sides<'_>) -> Result<bool, StoreError> {
         let mut plan = Plan::of(sides, target)?;
         let has_own_mail = !plan.newer.is_empty();
+        if sides.ancestor.is_some() && !sides.saved.state.is_truncated {
+            report_undeleted(target, &sides.saved.state.rows, &plan.undeleted)?;
+        }
         plan.newer.append(&mut plan.unmatched);
         plan.newer.extend(deleted_since(sides.at_fork, &target.rows)?);
         let present = Mutex::new(Present::new(
@@ -136,6 +141,37 @@ impl CatchUp<'_> {
     }
 }
 
+/// Reports the messages that are back, because a catch-up deletes none.
+fn report_undeleted(
+    target: &mut Target,
+    saved: &MemoryRows,
+    undeleted: &[EmailId],
+) -> Result<(), StoreError> {
+    if undeleted.is_empty() {
+        return Ok(());
+    }
+    let uids = read::removed_uids(saved)?;
+    let removed = deleted(saved)?
+        .into_iter()
+        .filter(|(record, _)| uids.contains(record.uid));
+    let removed = HashSet::<EmailId>::from_iter(removed.map(|(record, _)| record.email_id));
+    let by_staff = undeleted.iter().filter(|id| removed.contains(id)).count();
+    let messages = |count: usize| counted(count as u64, "message");
+    if by_staff > 0 {
+        target.conflict(format!(
+            "{}: removed by an administrator in the backup, but kept here; repeat `facteur mail remove`",
+            messages(by_staff)
+        ));
+    }
+    if by_staff < undeleted.len() {
+        target.note(&format!(
+            "{}: deleted in the backup, but kept here",
+            messages(undeleted.len() - by_staff)
+        ));
+    }
+    Ok(())
+}
+
 /// Returns how many new messages of the abandoned history an account lacks, at most.
 pub(super) fn count_missing(sides: Sides<'_>, target: &Target) -> Result<u64, StoreError> {
     let plan = Plan::of(sides, target)?;
@@ -179,7 +215,8 @@ impl Plan {
                     (None, Some(here)) if save_dates.contains(&before.record.saved) => {
                         plan.unmatched.push((here.record, here.state))
                     }
-                    (_, _) => {}
+                    (None, Some(_)) => plan.undeleted.push(id),
+                    (_, None) => {}
                 }
             }
             abandoned.insert(id, theirs);
@@ -284,12 +321,15 @@ fn emails(rows: &MemoryRows) -> Result<Emails, StoreError> {
     Ok(emails)
 }
 
-/// Returns the messages that undelete keeps in the present account, and that did not exist at the fork.
-fn deleted_since(at_fork: Option<&MemoryRows>, present: &MemoryRows) -> Result<Messages, StoreError> {
-    let deleted = |rows: &MemoryRows| match read::mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
+fn deleted(rows: &MemoryRows) -> Result<Messages, StoreError> {
+    match read::mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
         Some(mailbox) => messages_of(rows, &mailbox),
         None => Ok(Vec::new()),
-    };
+    }
+}
+
+/// Returns the messages that undelete keeps in the present account, and that did not exist at the fork.
+fn deleted_since(at_fork: Option<&MemoryRows>, present: &MemoryRows) -> Result<Messages, StoreError> {
     let mut messages = deleted(present)?;
     if let Some(at_fork) = at_fork.filter(|_| !messages.is_empty()) {
         let mut older = HashSet::<EmailId>::from_iter(emails(at_fork)?.into_keys());

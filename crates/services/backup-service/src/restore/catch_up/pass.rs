@@ -9,9 +9,9 @@ use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::ports::backup::{RestoreDestination, RestoreProgress, RestoreRequest, RestoreSelection};
 use mailstore::time::Timestamp;
-use mailstore::{GroupId, StoreError, Takeover, UidSet};
+use mailstore::{AccountId, GroupId, StoreError, Takeover, UidSet};
 use parking_lot::Mutex;
-use topology::{Awaited, BackupStep, CatchUpStep, Fork, ForkPoint, Forks};
+use topology::{Awaited, BackupStep, CatchUpStep, FeatureLevel, Fork, ForkPoint, Forks};
 
 use super::journal::Journal;
 use super::{CatchUp, position};
@@ -32,6 +32,8 @@ pub(super) struct Pass<'a> {
     pub(super) is_adopted: bool,
     /// The addresses of the accounts that have failed; `None` if they are unknown or too many.
     missing: Mutex<Option<BTreeSet<Address>>>,
+    /// Those accounts. It is complete whenever `missing` is.
+    failed: Mutex<BTreeSet<AccountId>>,
 }
 
 impl<'a> Pass<'a> {
@@ -40,6 +42,7 @@ impl<'a> Pass<'a> {
             journal,
             is_adopted,
             missing: Mutex::new(Some(BTreeSet::new())),
+            failed: Mutex::default(),
         }
     }
 
@@ -51,6 +54,12 @@ impl<'a> Pass<'a> {
             .zip(addresses)
             .map(|(earlier, more)| &earlier | &more);
         *missing = all.filter(|all| all.len() <= Awaited::ADDRESSES_MAX);
+    }
+
+    /// Records that an account, which has these addresses in the backup, has failed.
+    pub(super) fn fails(&self, account: AccountId, addresses: Option<BTreeSet<Address>>) {
+        self.lacks(addresses);
+        self.failed.lock().insert(account);
     }
 
     /// Moves a report's conflicts to the journal, if there is one.
@@ -129,7 +138,7 @@ impl Restorer {
                 return Ok(());
             }
             self.check_no_new_forks(&all)?;
-            self.narrow_deferral(pass.missing.into_inner()).await?;
+            self.narrow_deferral(pass).await?;
             self.close(merged, &all).await
         })
     }
@@ -222,10 +231,10 @@ impl Restorer {
         Ok(())
     }
 
-    async fn narrow_deferral(&self, missing: Option<BTreeSet<Address>>) -> Result<(), StoreError> {
+    async fn narrow_deferral(&self, pass: Pass<'_>) -> Result<(), StoreError> {
         let backups = &self.service.backups;
         let state = backups.agent()?.state(Clone::clone);
-        let Some(missing) = missing.filter(|_| state.restores.is_empty()) else {
+        let Some(missing) = pass.missing.into_inner().filter(|_| state.restores.is_empty()) else {
             return Ok(());
         };
         tracing::info!(
@@ -241,6 +250,8 @@ impl Restorer {
             .record_if_supported(CatchUpStep::Narrow(Awaited {
                 released: &state.awaited.released & &missing,
                 addresses: Some(missing),
+                accounts: (backups.store.feature_level() >= FeatureLevel::DOUBTS)
+                    .then(|| pass.failed.into_inner()),
                 domains,
             }))
             .await
@@ -279,7 +290,7 @@ impl Restorer {
                 "caught up with the backup of the abandoned history"
             );
         }
-        Ok(())
+        backups.settle_histories().await.map(drop)
     }
 
     /// Lists the API tokens that the abandoned history may have created or revoked.

@@ -1,0 +1,70 @@
+//! Keeps a new cluster from acting for the lost one whose backup it finds, until that is restored or known not to be wanted.
+
+use backup::Destination;
+use mailstore::{ClusterId, StoreError};
+use topology::{BackupStep, Predecessor};
+
+use crate::error::store_error;
+use crate::node_backups::NodeBackups;
+
+/// Returns the cluster that a new one with this ID may replace.
+///
+/// # Errors
+/// If the destination cannot be read.
+pub async fn find_predecessor(
+    destination: &Destination,
+    own: ClusterId,
+) -> backup::Result<Option<ClusterId>> {
+    destination.open(own).await?.last_other_cluster().await
+}
+
+impl NodeBackups {
+    /// Records what the first account, or else the backup, says about the predecessor.
+    pub(crate) async fn review_predecessor(&self) -> Result<(), StoreError> {
+        let known = self.store.replication().known_topology();
+        let Some(known) =
+            known.filter(|known| known.backup.predecessor.is_some() && known.backup.restores.is_empty())
+        else {
+            return Ok(());
+        };
+        let Ok(agent) = self.agent() else {
+            return self.forget_predecessor("there is no backup any more").await;
+        };
+        if !agent.options.has_identity_source && self.leads_an_account().await? {
+            return self.forget_predecessor("it has its first account").await;
+        }
+        // Until then, the destination may hang.
+        if known.backup.predecessor != Some(Predecessor::Unknown) || !self.is_writer() {
+            return Ok(());
+        }
+        match find_predecessor(&agent.options.destination, known.cluster)
+            .await
+            .map_err(store_error)?
+        {
+            Some(cluster) => self.record(BackupStep::FindPredecessor(cluster)).await,
+            None => self.forget_predecessor("the backup has no other cluster").await,
+        }
+    }
+
+    pub(crate) async fn forget_predecessor(&self, reason: &'static str) -> Result<(), StoreError> {
+        let known = self.store.replication().known_topology();
+        if known.is_some_and(|known| known.backup.predecessor.is_some()) {
+            self.record(BackupStep::ForgetPredecessor).await?;
+            tracing::info!(
+                reason,
+                "this cluster no longer waits for the accounts of a lost one"
+            );
+        }
+        Ok(())
+    }
+
+    async fn leads_an_account(&self) -> Result<bool, StoreError> {
+        let replication = self.store.replication();
+        for group in replication.groups() {
+            if replication.leads(group) && !replication.accounts(group, None, 1).await?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
