@@ -83,15 +83,18 @@ assert customer(200, "get_vacation", ANNA).end == end
 
 # The bill, also as the manual computes it.
 mail = message("Pears")
+notices = portal(200, "get_domain_usage", DOMAIN)
+stored = notices.storage_bytes + len(mail)
 login(ANNA, NEW).append("INBOX", None, None, mail)
-assert portal(200, "get_domain_usage", DOMAIN) == models.DomainUsage(accounts=1, storage_bytes=len(mail), messages=1)
+usage = models.DomainUsage(accounts=1, storage_bytes=stored, messages=notices.messages + 1)
+assert portal(200, "get_domain_usage", DOMAIN) == usage
 manual = (Path(__file__).parents[2] / "docs/operate/rest-api.md").read_text()
 [snippet] = re.findall(r"```python\n(.*?)```", manual, re.DOTALL)
 printed = []
 snippet = snippet.replace("https://mail.example.org:8443", URL).replace("example.org", DOMAIN)
 assert URL in snippet
 exec(snippet, {"token": issued.secret, "print": printed.append})
-assert printed == [len(mail)]
+assert printed == [stored]
 
 # The bill is not paid.
 assert portal(200, "update_domain", DOMAIN, body=models.DomainUpdate(suspended=True)).suspended

@@ -78,6 +78,14 @@ pub enum Command {
     /// Export accounts to Maildir, mbox or an IMAP server
     #[command(after_help = examples::EXPORT)]
     Export(Box<ExportArguments>),
+    /// Check that the cluster needs no storage node beyond these; the Helm chart runs this before a change
+    #[command(hide = true)]
+    CheckScale {
+        /// Number of the release's first node
+        first: u64,
+        /// Number of its last node
+        last: u64,
+    },
     /// Print a shell completion script
     Completions(CompletionsArguments),
     #[command(flatten)]

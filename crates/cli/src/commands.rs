@@ -11,6 +11,7 @@ mod pki;
 mod recover;
 mod repair;
 mod salvage;
+mod scale;
 mod serve;
 mod sieve;
 mod webhook;
@@ -51,6 +52,7 @@ pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
         Command::Repair(repair) => repair::run(&settings, &repair)?,
         Command::Salvage(salvage) => salvage::run(&settings, &salvage, &build)?,
         Command::Recover(recover) => recover::run(&settings, &recover, &build)?,
+        Command::CheckScale { first, last } => scale::run(&settings, &(first..=last), &build)?,
         Command::Completions(shell) => completions::run(&shell)?,
     }
     Ok(ExitCode::SUCCESS)

@@ -20,6 +20,7 @@ pub mod last_node;
 mod links;
 pub(crate) mod listeners;
 mod maintenance;
+pub mod members;
 mod moved_nodes;
 mod mta_sockets;
 pub mod original;

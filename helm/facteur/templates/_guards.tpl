@@ -23,7 +23,7 @@
 {{- /* A stale entry would let a later upgrade scale that node down while it holds mail. */ -}}
 {{- range .Values.storage.decommissioned -}}
 {{- if and (ge (int .) $first) (le (int .) $last) -}}
-{{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists, then remove its number from the list, for example with --set-json 'storage.decommissioned=[]'" (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
+{{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: remove its number from the list, for example with --set-json 'storage.decommissioned=[]'. If `facteur cluster members` lists node-%d, it has joined again and needs its volume. Only otherwise, first delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists" (int .) (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
 {{- end -}}
 {{- end -}}
 {{- range .Values.storage.stopped -}}

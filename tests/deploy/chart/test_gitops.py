@@ -37,3 +37,14 @@ def test_server_neither_adds_nor_drops_a_compared_field(base):
         assert value or not path.endswith(".minReadySeconds")
         for ending, names in DEFAULTS.items():
             assert not path.endswith(f".{ending}") or names <= set(value), path
+
+
+def test_hook_checks_the_replica_count_of_a_cluster():
+    job = render(merged(SECOND_SITE, {"storage": {"replicas": 4}})).one("Job")
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
+    spec = job["spec"]["template"]["spec"]
+    assert spec["containers"][0]["args"] == ["check-scale", "11", "14"]
+    # Before the first sync, no certificate exists.
+    assert all(source["secret"]["optional"] for source in spec["volumes"][1]["projected"]["sources"])
+    for values in (SINGLE, merged(CLUSTER, {"image": {"tag": "0.4.0"}})):
+        assert not render(values).of_kind("Job")

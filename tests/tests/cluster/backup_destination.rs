@@ -45,7 +45,7 @@ fn cluster_id(server: &Server) -> String {
 /// Returns the listing of Alice's INBOX in a stopped cluster's backup.
 fn saved_inbox(directory: &Path, cluster: &str) -> String {
     let reader = Server::start_process(saving_to(ServerOptions::default(), directory));
-    await_status(&reader, "All is well");
+    await_status(&reader, "has found another one in its backup");
     reader.admin_ok(&["backup", "show", ALICE, "--from", cluster, "--mailbox", "INBOX"])
 }
 

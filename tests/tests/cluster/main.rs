@@ -18,6 +18,7 @@ mod leaders;
 mod manual_bootstrap;
 mod offload;
 mod older_copies;
+mod partial_outage;
 mod readiness;
 mod relocation;
 mod resizing;

@@ -174,7 +174,7 @@ fn open_batch_refuses_no_other_work_and_begins_again_when_its_new_nodes_are_lost
     let mut readers = Vec::from_iter(READERS.map(|account| Reader::begin(cluster.access(), account)));
     let node = &cluster.nodes[0];
     node.admin_ok(&["domain", "add", "unrelated.example"]);
-    let split = || node.admin_json(&["layout", "plan"])["splits"][0].take();
+    let split = || node.admin_json(&["layout", "plan"])["splits"][0].clone();
     wait::until("the split to be due", || (!split().is_null()).then_some(()));
     // A majority of the new group cannot store the bodies, so the batch stays open.
     (3..5).for_each(|index| faults.stall(index, &["blobs"]));

@@ -24,7 +24,7 @@ const REDEMPTIONS_MAX: usize = 16;
 /// The console's registration at the issuer.
 pub struct ConsoleClient {
     id: String,
-    authorization: Option<Secret<String>>,
+    credentials: Option<ClientCredentials>,
     issuer: String,
     client: IssuerClient,
     /// The last outcome, and until when it holds. The lock is held during a request, so that callers share it.
@@ -39,6 +39,8 @@ pub struct ProviderEndpoints {
     pub authorization: Endpoint,
     /// Codes are redeemed here. Google and Cognito have it on another host than the issuer.
     pub token: Endpoint,
+    /// Whether that takes the client's secret only in the form, and not by HTTP Basic.
+    wants_secret_in_form: bool,
 }
 
 /// What a browser has after its visit to the provider (RFC 6749 §4.1.3, RFC 7636 §4.5).
@@ -65,7 +67,7 @@ impl ConsoleClient {
         });
         Self {
             id,
-            authorization: credentials.as_ref().map(authorization),
+            credentials,
             issuer: issuer.rules.issuer.clone(),
             client: IssuerClient::new(transport, issuer.timeout),
             discovered: Mutex::default(),
@@ -82,7 +84,7 @@ impl ConsoleClient {
     /// Returns whether it has a secret, so that only the server can redeem codes.
     #[must_use]
     pub fn is_confidential(&self) -> bool {
-        self.authorization.is_some()
+        self.credentials.is_some()
     }
 
     /// Returns the provider's endpoints, from a cache.
@@ -124,19 +126,30 @@ impl ConsoleClient {
         let [code, verifier, redirect_uri] =
             [grant.code.expose(), grant.verifier.expose(), &grant.redirect_uri]
                 .map(|value| utf8_percent_encode(value, FORM));
-        let form = format!(
+        let mut form = format!(
             "grant_type=authorization_code&code={code}&code_verifier={verifier}&redirect_uri={redirect_uri}"
         );
+        let endpoints = self.endpoints().await?;
+        let mut credentials = self.credentials.as_ref();
+        if let Some(ClientCredentials { id, secret }) =
+            credentials.take_if(|_| endpoints.wants_secret_in_form)
+        {
+            for (name, value) in [("&client_id=", id), ("&client_secret=", secret.expose())] {
+                form.extend([name].into_iter().chain(utf8_percent_encode(value, FORM)));
+            }
+        }
         let request = IssuerRequest {
-            endpoint: self.endpoints().await?.token,
+            endpoint: endpoints.token,
             form: Some(form.into()),
-            authorization: self.authorization.clone(),
+            authorization: credentials.map(authorization),
         };
         let response = self.fetch(request).await.map_err(|error| match error {
             // RFC 6749 §5.2 allows both for a wrong secret.
             OAuthError::Status(status @ (400 | 401)) => {
                 format!("the identity provider refuses the code or `console.client_secret_file` (HTTP status {status})")
             }
+            error @ OAuthError::Refused(400 | 401, _) => {
+ format!("the identity provider refuses the code or `console.client_secret_file` ({error})") }
             error => format!("the identity provider's token endpoint: {}", error.detail()),
         })?;
         let token = response.get("id_token").and_then(Value::as_str);
@@ -169,7 +182,14 @@ impl ConsoleClient {
             let parsed = text(name).parse::<Endpoint>();
             parsed.map_err(|_| format!("{url} has no `{name}` that uses HTTPS"))
         };
+        // §3: without a list, HTTP Basic is the default.
+        let methods = document
+            .get("token_endpoint_auth_methods_supported")
+            .and_then(Value::as_array);
+        let offers =
+            |method: &str| methods.is_some_and(|methods| methods.iter().any(|offered| offered == method));
         Ok(ProviderEndpoints {
+            wants_secret_in_form: offers("client_secret_post") && !offers("client_secret_basic"),
             authorization: endpoint("authorization_endpoint")?,
             token: endpoint("token_endpoint")?,
         })
@@ -231,6 +251,36 @@ mod tests {
         tokio::time::advance(DISCOVERY_TTL).await;
         assert!(client.endpoints().await.is_ok());
         assert_eq!(script.request_count(), 2, "the discovery was repeated");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn secret_is_sent_as_the_discovery_offers() {
+        for (methods, is_in_form) in [
+            (&["client_secret_post"][..], true),
+            (&["client_secret_post", "client_secret_basic"], false),
+        ] {
+            let (script, client) = client();
+            let mut document = document(&rules().issuer, "https://id.example.org/token");
+            document["token_endpoint_auth_methods_supported"] = json!(methods);
+            script.answer(&document);
+            script.answer(&json!({"id_token": "a.b.c"}));
+            let secret = || Secret::new("s".to_owned());
+            let grant = AuthorizationCode {
+                code: secret(),
+                verifier: secret(),
+                redirect_uri: String::new(),
+            };
+            client.redeem(&grant).await.unwrap();
+            let sent = script.requests.lock().pop().unwrap();
+            assert_eq!(sent.authorization.is_none(), is_in_form);
+            assert_eq!(
+                sent.form
+                    .unwrap()
+                    .expose()
+                    .ends_with("&client_id=x&client_secret=y"),
+                is_in_form
+            );
+        }
     }
 
     #[tokio::test(start_paused = true)]

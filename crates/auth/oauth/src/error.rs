@@ -25,6 +25,9 @@ pub enum OAuthError {
     /// An unexpected HTTP status, including redirects, which are not followed.
     #[error("unexpected HTTP status {0}")]
     Status(u16),
+    /// An error response (RFC 6749 §5.2), with its code and description.
+    #[error("HTTP status {0}, {1}")]
+    Refused(u16, String),
     /// The response is malformed.
     #[error("response is not a valid {0}")]
     Malformed(&'static str),
@@ -47,6 +50,7 @@ impl OAuthError {
             Self::Algorithm(_) => ErrorKind::Internal,
             Self::Http(_)
             | Self::Status(_)
+            | Self::Refused(..)
             | Self::Malformed(_)
             | Self::Timeout(_)
             | Self::Busy

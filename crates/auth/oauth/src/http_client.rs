@@ -18,9 +18,24 @@ impl Transport for HttpClient {
             .await?;
         match response.status() {
             StatusCode::OK => Ok(response.into_body()),
-            status => Err(OAuthError::Status(status.as_u16())),
+            status => Err(failure(status.as_u16(), response.body())),
         }
     }
+}
+
+fn failure(status: u16, body: &[u8]) -> OAuthError {
+    const CHARACTERS_MAX: usize = 300;
+    let document = serde_json::from_slice::<serde_json::Value>(body).unwrap_or_default();
+    let parts =
+        ["error", "error_description"].map(|name| document.get(name).and_then(|value| value.as_str()));
+    let text = Vec::from_iter(parts.into_iter().flatten()).join(": ");
+    if text.is_empty() {
+        return OAuthError::Status(status);
+    }
+    let printable = text
+        .chars()
+        .map(|character| if character.is_control() { ' ' } else { character });
+    OAuthError::Refused(status, printable.take(CHARACTERS_MAX).collect())
 }
 
 fn request(issuer_request: &IssuerRequest) -> Result<Request<Bytes>, HttpError> {
@@ -50,6 +65,16 @@ mod tests {
             form: form.map(|form| Secret::new(form.to_owned())),
             authorization: form.map(|_| Secret::new("Basic eDp5".to_owned())),
         }
+    }
+
+    #[test]
+    fn error_response_keeps_the_reason_on_one_line() {
+        let body = br#"{"error": "invalid_client", "error_description": "wrong\nmethod"}"#;
+        assert_eq!(
+            failure(401, body).to_string(),
+            "HTTP status 401, invalid_client: wrong method"
+        );
+        assert!(matches!(failure(502, b"<html>"), OAuthError::Status(502)));
     }
 
     #[test]

@@ -288,11 +288,11 @@ impl Certificates {
             .collect()
     }
 
-    /// Returns the certificate that expires first, for the admin API.
+    /// Returns the overdue certificate that expires first, or else any that does, for the admin API.
     pub fn first_to_expire(&self) -> Option<CertificateView> {
         let now = self.inner.clock.now();
         let lifetimes = self.lifetimes().into_iter();
-        let first = lifetimes.min_by_key(|(_, lifetime)| lifetime.ends);
+        let first = lifetimes.min_by_key(|(_, lifetime)| (!lifetime.is_overdue(now), lifetime.ends));
         first.map(|(used_for, lifetime)| CertificateView {
             used_for: used_for.to_owned(),
             left: Duration::from_secs(lifetime.left(now).as_secs()),

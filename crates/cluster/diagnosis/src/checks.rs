@@ -6,7 +6,7 @@ mod clocks;
 mod consistency;
 mod disks;
 mod domains;
-mod isolation;
+pub(crate) mod isolation;
 mod jobs;
 mod links;
 pub(crate) mod load;
@@ -24,9 +24,10 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 29] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 30] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
+        isolation::minority,
         links::broken,
         consistency::disagreements,
         nodes::leaderless_groups,

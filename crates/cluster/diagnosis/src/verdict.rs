@@ -1,8 +1,9 @@
 //! The one verdict on a cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use mailstore::ids::NodeId;
+use mailstore::ids::{NodeId, SLOT_COUNT, Slot};
 use mailstore::plural::counted;
 use rpc::ProcessReport;
 
@@ -80,6 +81,22 @@ impl Diagnosis {
             0 => "All is well.".to_owned(),
             count => format!("Found {}.", counted(count, "problem")),
         }
+    }
+
+    /// Estimates the share of the accounts that cannot log in or get mail, unless the node that reports may be cut off.
+    #[must_use]
+    pub fn unavailable_percent(&self) -> Option<u8> {
+        if checks::isolation::partition(self).is_some_and(|(reached, others)| others.len() > reached.len()) {
+            return None;
+        }
+        let slots = &self.state.topology.slots;
+        let groups = slots.groups().into_iter();
+        let led = BTreeSet::from_iter(groups.filter(|group| self.state.leader(*group).is_some()));
+        let served = (0..SLOT_COUNT)
+            .filter(|slot| led.contains(&slots.group_of(Slot(*slot))))
+            .count();
+        // An account and its address are in unrelated slots, and both are needed.
+        u8::try_from(100 - 100 * served.pow(2) / usize::from(SLOT_COUNT).pow(2)).ok()
     }
 
     /// Returns the outcome of one check.

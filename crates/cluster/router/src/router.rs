@@ -6,6 +6,7 @@ mod leaders;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use mailstore::backend::DefaultBackends;
 use mailstore::ids::{RequestId, SessionId};
@@ -65,6 +66,8 @@ pub struct Router {
     pub(crate) topology: Option<Arc<TopologyAccess>>,
     /// Set if no person waits for the calls through this handle.
     is_unattended: bool,
+    /// Shortens the retries of those calls.
+    patience: Option<Duration>,
 }
 
 /// The storage nodes, named as in the layout.
@@ -149,6 +152,7 @@ impl Router {
             inner: Arc::new(inner),
             topology: None,
             is_unattended: false,
+            patience: None,
         }
     }
 
@@ -417,6 +421,15 @@ impl Router {
 
     pub(crate) fn may_lack_records(&self, slot: mailstore::Slot) -> bool {
         self.routes().layout.may_lack_records(slot)
+    }
+
+    /// Returns a handle whose calls give up after this time, for answers that may be partial.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        Self {
+            patience: Some(patience),
+            ..self
+        }
     }
 
     /// Returns the mail groups.

@@ -87,6 +87,8 @@ pub struct ListQuery {
     pub after: Option<String>,
     /// Maximum number of accounts.
     pub limit: u16,
+    /// Whether the accounts of unavailable groups are left out, instead of failing the call.
+    pub may_be_partial: bool,
 }
 
 /// The order of a list.
@@ -105,6 +107,17 @@ pub struct AccountList {
     pub accounts: Vec<AccountInfo>,
     /// The cursor of the next page, if there is one.
     pub next: Option<String>,
+    /// Whether accounts were left out, because their groups are unavailable.
+    pub is_partial: bool,
+}
+
+/// The domains of the groups that respond.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct DomainList {
+    /// In no particular order.
+    pub domains: Vec<crate::domain::Domain>,
+    /// Whether a group did not respond.
+    pub is_partial: bool,
 }
 
 impl Ranking {

@@ -12,6 +12,8 @@ const SITE = JSON.parse(byId("site").textContent);
 /** A reverse proxy may publish `/console` and `/v1` under a common prefix. */
 const BASE_URL = location.origin + location.pathname.replace(/(\/console)?\/?$/, "");
 const PAGE_ITEMS = "50";
+/** Screens show what is available. Exports must be whole. */
+const PARTIAL = { partial: "true" };
 /** The login, or why there is none. @type {{login: Login?, failure: unknown}} */
 const current = { login: null, failure: null };
 
@@ -53,7 +55,7 @@ class Problem extends Error {
     const english = detail.replace(/^`\w+(\[\d+\])?` is/, "that is");
     // Groups and nodes mean nothing to a user.
     const cause =
-      code === "unavailable" && isOwner()
+      code === "unavailable" && (isOwner() || (!current.login && wantsOwnAccount()))
         ? t`Your account cannot be reached right now`
         : (serverText(english) ?? t`the server has refused this (${english})`);
     super(`${capitalised(cause).replace(/\.$/, "")}. ${REMEDIES[code] ?? ""}`.trim());
@@ -149,6 +151,11 @@ function get(path, query = {}) {
 /** Returns the page of a list that the location selects. @param {string} path @param {Query} query */
 function getPage(path, query = {}) {
   return get(path, { ...query, after: route().query.after, limit: PAGE_ITEMS });
+}
+
+/** Marks a list that was requested with `partial`. @param {{partial?: boolean}?} page */
+function partialNotice(page) {
+  return Boolean(page?.partial) && notice("warning", t`This list is incomplete, because a part of the cluster is unavailable.`);
 }
 
 /** Returns `null` for 404. @param {string} path */

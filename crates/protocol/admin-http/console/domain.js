@@ -58,8 +58,8 @@ function aliasRecord({ address, holder }) {
 
 async function domainsScreen() {
   /** @type {Page<Domain>} */
-  const page = await getPage("/domains");
-  const list = table(page.items, t`There are no domains yet.`, (domain) => ({
+  const page = await getPage("/domains", PARTIAL);
+  const list = table(page.items, page.partial ? "" : t`There are no domains yet.`, (domain) => ({
     [t`Domain`]: link(pathOf("domains", domain.name), domain.name),
     [t`State`]: domainState(domain),
     [t`Accounts`]: gauge(domain.accounts, domain.accounts_max, formatCount),
@@ -71,6 +71,7 @@ async function domainsScreen() {
       page.items.length > 0 && exportButton("domains", "/domains", {}, domainRecord),
       may("site") && button(t`Add domain`, addDomain, "primary"),
     ),
+    partialNotice(page),
     element("section", {}, list, pager(page)),
   ];
 }

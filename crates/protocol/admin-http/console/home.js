@@ -39,6 +39,12 @@ function verdict({ findings, unchecked, nodes }) {
   return [notice("ok", element("strong", {}, t`All is well.`), " ", single)];
 }
 
+/** @param {Cluster} cluster */
+function outage({ unavailable_percent: share }) {
+  const text = share && t`About ${formatPercent(share)} of the accounts cannot log in or receive mail now.`;
+  return Boolean(text) && notice("problem", element("strong", {}, text || null));
+}
+
 /** @param {Site} site */
 function figures({ cluster, totals }) {
   const { backup, second_site: standby } = cluster;
@@ -100,6 +106,7 @@ async function homeScreen() {
   const nodes = table(cluster.nodes, "", (node) => nodeCells(node, cluster.second_site !== null));
   return [
     titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
+    outage(cluster),
     ...verdict(cluster),
     hint(rich`Checked at ${moment(new Date().toISOString())}.`),
     figures(site),

@@ -106,7 +106,7 @@ async function accountsTab({ name, accounts }) {
   const isRanked = selected.order !== "address";
   const isWhole = !isRanked && !selected.prefix;
   /** @type {Page<Account>?} */
-  const ordered = await unlessPending(getPage(path, selected));
+  const ordered = await unlessPending(getPage(path, { ...selected, ...PARTIAL }));
   // Until an upgrade has sorted the accounts, they can still be listed by ID.
   /** @type {Page<Account>?} */
   const page = ordered ?? (isWhole ? await getPage(path) : null);
@@ -130,7 +130,8 @@ async function accountsTab({ name, accounts }) {
     isCut && hint(t`The list ends after 1,000 accounts.`),
     selected.order === "dormant" &&
       hint(t`Only the owner's logins count. An account may still forward mail, share folders or be read by a master user.`),
-    page && [table(page.items, isWhole ? t`There are no accounts yet.` : ifEmpty, accountCells), pager(page)],
+    partialNotice(page),
+    page && [table(page.items, page.partial ? "" : isWhole ? t`There are no accounts yet.` : ifEmpty, accountCells), pager(page)],
   );
 }
 

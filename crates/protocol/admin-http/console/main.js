@@ -1,5 +1,6 @@
 // Shows the screen that the location names: #/KIND/NAME/TAB?QUERY, or #/me/TASK?QUERY.
 
+const PATIENCE_MS = 2000;
 let latestRender = 0;
 
 function route() {
@@ -70,14 +71,21 @@ function focusLike(old) {
   (Array.from(controls).find((control) => control.textContent === old?.textContent) ?? main.querySelector("h1"))?.focus();
 }
 
+function showWaiting() {
+  fill(byId("waiting"), notice("warning", t`Still waiting for the server. This can take half a minute.`));
+}
+
 async function render() {
   const number = ++latestRender;
   byId("screen").ariaBusy = "true";
+  const waiting = setTimeout(() => number === latestRender && showWaiting(), PATIENCE_MS);
   const content = await chosenScreen().catch((error) => [titleBar(t`This page cannot be shown`, null), errorNotice(error)]);
+  clearTimeout(waiting);
   // A slow response must not replace a later screen.
   if (number !== latestRender) return;
   showBanner();
   showScreen(content);
+  fill(byId("waiting"));
   byId("screen").ariaBusy = "false";
 }
 

@@ -32,32 +32,39 @@ function getVisible(path) {
   return get(path).catch((error) => ([403, 404, 422].includes(error.status) ? null : Promise.reject(error)));
 }
 
+/** Like `getVisible`, for one of many lookups: gives `undefined` instead of waiting for an unavailable group. @param {string} path */
+function getUnlessSlow(path) {
+  const late = new Promise((resolve) => setTimeout(resolve, 2 * PATIENCE_MS));
+  return Promise.race([getVisible(path).catch((error) => (error.code === "unavailable" ? undefined : Promise.reject(error))), late]);
+}
+
 /** Lists the accounts of a domain that begin with a text. @param {string} domain @param {string} prefix */
 async function accountsBeginning(domain, prefix) {
   const path = pathOf("domains", domain, "accounts");
   /** @type {Page<Account>?} */
-  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX) })).catch((error) => {
+  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX), ...PARTIAL })).catch((error) => {
     // The matches in other domains are still worth showing.
-    if (error.code === "unavailable") return null;
+    if (error.code === "unavailable") return { items: [], next: null, partial: true };
     return error.status === 404 ? { items: [], next: null } : Promise.reject(error);
   });
   const more = page?.next && paragraph(link(withQuery(path, { prefix }), t`More in ${domain}`));
-  return { accounts: page?.items ?? [], note: page ? more : hint(t`In ${domain}, only whole addresses can be found for now.`) };
+  const note = page ? more : hint(t`In ${domain}, only whole addresses can be found for now.`);
+  return { accounts: page?.items ?? [], note, partial: page?.partial };
 }
 
-/** Returns the domains in which to look for a name, and whether those are all. @returns {Promise<{names: string[], isAll: boolean}>} */
+/** Returns the domains in which to look for a name, and whether those are all. @returns {Promise<{names: string[], isAll: boolean, partial?: boolean}>} */
 async function searchedDomains() {
   const own = current.login?.domains ?? [];
   if (own.length) return { names: own.slice(0, SEARCHED_DOMAINS_MAX), isAll: own.length <= SEARCHED_DOMAINS_MAX };
   /** @type {Page<Domain>} */
-  const { items, next } = await get("/domains", { limit: String(SEARCHED_DOMAINS_MAX) });
-  return { names: next ? [] : items.map(({ name }) => name), isAll: !next };
+  const { items, next, partial } = await get("/domains", { limit: String(SEARCHED_DOMAINS_MAX), ...PARTIAL });
+  return { names: next ? [] : items.map(({ name }) => name), isAll: !next, partial };
 }
 
 /** @param {string} prefix @returns {Promise<string[]>} */
 async function domainsBeginning(prefix) {
   /** @type {Page<Domain>} */
-  const { items } = await get("/domains", { after: prefix, limit: String(FOUND_MAX) });
+  const { items } = await get("/domains", { after: prefix, limit: String(FOUND_MAX), ...PARTIAL });
   return items.map(({ name }) => name).filter((name) => name.startsWith(prefix));
 }
 
@@ -68,31 +75,33 @@ async function nameScreen(text) {
   const own = current.login?.domains ?? [];
   // To a customer's staff, anne.martin is a person. Asking for such a domain would be logged as a denial.
   const mayBeDomain = isSiteStaff() || own.includes(name) || /[^ -~]/.test(name);
-  /** @type {Domain?} */
-  const domain = mayBeDomain && name.includes(".") ? await getVisible(pathOf("domains", name)) : null;
+  /** @type {Domain | null | undefined} */
+  const domain = mayBeDomain && name.includes(".") ? await getUnlessSlow(pathOf("domains", name)) : null;
   if (domain) {
     arriveAt(hash, pathOf("domains", domain.name));
     return domainScreen(domain.name);
   }
-  /** @type {Account?} */
-  const account = isSiteStaff() || /^[0-9a-f]{32}$/.test(name) ? await getVisible(pathOf("accounts", name)) : null;
+  /** @type {Account | null | undefined} */
+  const account = isSiteStaff() || /^[0-9a-f]{32}$/.test(name) ? await getUnlessSlow(pathOf("accounts", name)) : null;
   if (account) {
     arriveAt(hash, accountPath(account));
     return accountScreen(account.id);
   }
-  const { names, isAll } = await searchedDomains();
+  const { names, isAll, partial } = await searchedDomains();
   const [domains, held, lists] = await Promise.all([
     domainsBeginning(name),
-    Promise.all(names.map((one) => getVisible(pathOf("addresses", `${name}@${one}`)))),
+    Promise.all(names.map((one) => getUnlessSlow(pathOf("addresses", `${name}@${one}`)))),
     Promise.all(names.map((one) => accountsBeginning(one, name))),
   ]);
   const accounts = lists.flatMap((list) => list.accounts).sort((one, other) => one.address.localeCompare(other.address, LOCALE));
   /** @type {string[]} */
   const exact = held.flatMap((one) => one?.address ?? []);
-  if (isAll && exact.length === 1 && accounts.every(({ address }) => address === exact[0])) return addressScreen(exact[0]);
+  const isPartial = partial || [domain, account, ...held].includes(undefined) || lists.some((list) => list.partial);
+  if (isAll && !isPartial && exact.length === 1 && accounts.every(({ address }) => address === exact[0])) return addressScreen(exact[0]);
   const others = exact.filter((address) => !accounts.some((listed) => listed.address === address));
-  const isEmpty = !accounts.length && !others.length && !domains.length && lists.every(({ note }) => !note);
+  const isEmpty = !isPartial && !accounts.length && !others.length && !domains.length && lists.every(({ note }) => !note);
   const results = [
+    partialNotice({ partial: isPartial }),
     table(accounts, "", accountCells),
     ...lists.map(({ note }) => note),
     table(others, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
@@ -133,10 +142,23 @@ async function unknownAddressScreen(address) {
   ];
 }
 
+/** An address and its account are in different groups. If the former does not answer, its domain's list may. @param {string} address */
+async function lookUpSomehow(address) {
+  const direct = lookUp(address);
+  const late = new Promise((resolve) => setTimeout(resolve, PATIENCE_MS));
+  const early = await Promise.race([direct, late]);
+  if (early !== undefined) return direct;
+  const listed = accountsBeginning(domainOf(address), address.replace(/@.*/, "")).then(({ accounts }) => {
+    const account = accounts.find((one) => one.address === address.toLowerCase());
+    return account ? { holder: { id: account.id, address: account.address, team: false, removed: false } } : direct;
+  });
+  return Promise.race([direct, listed.catch(() => direct)]);
+}
+
 /** @param {string} address */
 async function addressScreen(address) {
   const hash = location.hash;
-  const held = await lookUp(address);
+  const held = await lookUpSomehow(address);
   if (!held) return unknownAddressScreen(address);
   const { holder } = held;
   if (!holder) throw new Error(t`${address} is an alias of an account outside your domains. Ask the site's staff.`);

@@ -1,6 +1,6 @@
 // The parts of the REST API's objects that the console reads. Only the type checker uses this file.
 
-/** @template T @typedef {{items: T[], next: string?}} Page */
+/** @template T @typedef {{items: T[], next: string?, partial?: boolean}} Page */
 /** @typedef {{storage_bytes: number?, messages: number?}} Quota */
 /** @typedef {{storage_bytes: number, messages: number}} Usage */
 /** @typedef {{name: string, role: string, domains: string[], issuer: string?, expires: string}} Token */
@@ -60,7 +60,7 @@
  */
 /**
  * @typedef {{findings: {text: string, advice: string, command: string, on: string?}[], unchecked: string[], nodes: StorageNode[],
- *   proxies: number, groups: number, mail_bytes: number?, queued_mail: number?,
+ *   proxies: number, groups: number, mail_bytes: number?, queued_mail: number?, unavailable_percent: number?,
  *   moves: {group: number, from: string?, to: string?, mail_bytes: number?}[],
  *   splits: {group: number, new_group: number?, slots_left: number, waits_because: string?}[],
  *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster

@@ -32,6 +32,8 @@ pub(crate) struct AccountFilter {
     /// Maximum number of items.
     #[param(minimum = 1, maximum = 1000, default = 100)]
     limit: Option<u16>,
+    /// With an `order`: leave out the accounts that are unavailable, instead of failing.
+    partial: Option<bool>,
 }
 
 #[derive(Clone, Copy, Deserialize, ToSchema)]
@@ -74,6 +76,9 @@ impl AccountFilter {
             (Some(Order::Fullest), None) => Some(ListOrder::Ranked(Ranking::Fullest)),
             (Some(Order::Dormant), None) => Some(ListOrder::Ranked(Ranking::Dormant)),
             (Some(Order::Suspended), None) => Some(ListOrder::Ranked(Ranking::Suspended)),
+            (None, None) if self.partial == Some(true) => {
+                return Err(Problem::invalid("`partial` needs an `order`"));
+            }
             (None, None) => None,
         })
     }
@@ -118,10 +123,13 @@ async fn list_accounts(
         order,
         after: paging.after,
         limit,
+        may_be_partial: filter.partial == Some(true),
     };
     let list = ports.account_page(&name, &query).await?.ok_or_else(not_ready)?;
     let items = list.accounts.into_iter().map(Account::from).collect();
-    Ok(Json(Page::new(items, list.next)))
+    Ok(Json(
+        Page::new(items, list.next).with_partial(query.may_be_partial.then_some(list.is_partial)),
+    ))
 }
 
 /// Show the totals of a domain

@@ -7,11 +7,11 @@ use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, future};
 use mailstore::domain::{self, DomainChange, DomainError, DomainField, DomainName, DomainSettings, Hosting};
-use mailstore::ports::TenantAdministration;
+use mailstore::ports::{AccountLists, TenantAdministration};
 use mailstore::sharing::SharingPolicy;
 use mailstore::{Rejection, StoreError};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::callers::Admin;
@@ -19,6 +19,19 @@ use crate::input::{self, Body, DomainPath, Paging, amount, object, present, pres
 use crate::problem::Problem;
 use crate::routes::Routes;
 use crate::views::{Account, Page, Quota};
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct DomainFilter {
+    /// The `next` of the previous page.
+    after: Option<String>,
+    /// Maximum number of items.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u16>,
+    /// Leave out the domains that are unavailable, instead of failing.
+    partial: Option<bool>,
+}
 
 /// With whom users may share mailboxes.
 #[derive(Clone, Copy, Deserialize, Serialize, ToSchema)]
@@ -199,20 +212,30 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// List the caller's domains by name
-#[utoipa::path(get, path = "/v1/domains", tag = "domains", params(Paging),
+#[utoipa::path(get, path = "/v1/domains", tag = "domains", params(DomainFilter),
     responses((status = 200, description = "One page.", body = Page<Domain>)))]
 async fn list_domains(
     Admin(ports): Admin,
-    Query(paging): Query<Paging>,
+    Query(DomainFilter {
+        after,
+        limit,
+        partial,
+    }): Query<DomainFilter>,
 ) -> Result<Json<Page<Domain>>, Problem> {
+    let paging = Paging { after, limit };
     let limit = paging.limit()?;
-    let mut domains = ports.domain_list().await?;
+    let (mut domains, partial) = if partial == Some(true) {
+        let list = ports.reachable_domains().await?;
+        (list.domains, Some(list.is_partial))
+    } else {
+        (ports.domain_list().await?, None)
+    };
     domains.retain(|domain| Some(domain.name.as_str()) > paging.after.as_deref());
     domains.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     let items = domains.into_iter().take(usize::from(limit) + 1).map(Domain::from);
-    Ok(Json(Page::of(items.collect(), limit, |domain| {
-        domain.name.clone()
-    })))
+    Ok(Json(
+        Page::of(items.collect(), limit, |domain| domain.name.clone()).with_partial(partial),
+    ))
 }
 
 /// Create a domain

@@ -49,6 +49,8 @@ pub struct ClusterOverview {
     pub findings: Vec<Finding>,
     /// What earlier versions keep from being checked, during an upgrade.
     pub unchecked: Vec<String>,
+    /// The estimated share of the accounts that cannot log in or get mail; `null` if this node misses most others, and cannot tell.
+    pub unavailable_percent: Option<u8>,
     /// The storage nodes.
     pub nodes: Vec<NodeOverview>,
     /// The number of proxies that report.

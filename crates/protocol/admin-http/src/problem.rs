@@ -27,7 +27,13 @@ pub(crate) struct Problem {
     detail: String,
     #[serde(skip)]
     challenge: Option<&'static str>,
+    #[serde(skip)]
+    describes_cluster: bool,
 }
+
+/// Marks a response whose detail may name nodes and groups.
+#[derive(Clone, Copy)]
+pub(crate) struct Outage;
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
@@ -37,6 +43,7 @@ impl Problem {
             code,
             detail: detail.into(),
             challenge: None,
+            describes_cluster: false,
         }
     }
 
@@ -82,12 +89,15 @@ impl From<StoreError> for Problem {
                 "outcome_unknown",
                 "the storage did not respond, and the change may have been made; repeat the request",
             ),
-            StoreError::Unavailable(_)
-            | StoreError::NotLeader { .. }
-            | StoreError::WrongGroup { .. }
-            | StoreError::Overloaded
-            | StoreError::OffloadUnavailable
-            | StoreError::NoSpace => Self::unavailable(error.to_string()),
+            StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
+                Self {
+                    describes_cluster: true,
+                    ..Self::unavailable(error.to_string())
+                }
+            }
+            StoreError::Overloaded | StoreError::OffloadUnavailable | StoreError::NoSpace => {
+                Self::unavailable(error.to_string())
+            }
             StoreError::ContentUnavailable | StoreError::Internal(_) => {
                 tracing::error!(%error, "API request failed");
                 Self::new(
@@ -147,7 +157,11 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let challenge = self.challenge;
+        let outage = self.describes_cluster.then_some(Outage);
         let mut response = (status, [(CONTENT_TYPE, PROBLEM_JSON)], Json(self)).into_response();
+        if let Some(outage) = outage {
+            response.extensions_mut().insert(outage);
+        }
         let headers = response.headers_mut();
         if let Some(challenge) = challenge {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));

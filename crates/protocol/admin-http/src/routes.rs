@@ -19,7 +19,7 @@ use utoipa::openapi::{Content, Ref, ResponseBuilder};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::input::{BODY_BYTES_MAX, buffered, has_type};
-use crate::problem::{PROBLEM_JSON, Problem};
+use crate::problem::{Outage, PROBLEM_JSON, Problem};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
@@ -143,6 +143,7 @@ async fn around(
     let token = shared.token(request.headers());
     let sender = token.map_or(Sender::Address(origin.client.address), |token| token.hash.into());
     let is_admitted = shared.throttle.admits(sender, Instant::now());
+    let is_for_users = request.uri().path().split('/').take(3).eq(["", "v1", "me"]);
     // Even before a refusal: a connection with an unread body is closed, and the client's next request would fail.
     let mut response = match buffered(request).await {
         Err(problem) => ([(CONNECTION, "close")], problem).into_response(),
@@ -152,6 +153,9 @@ async fn around(
             Problem::throttled(format!("more than {rate} requests per second")).into_response()
         }
     };
+    if is_for_users && response.extensions().get::<Outage>().is_some() {
+        response = Problem::unavailable("your account cannot be reached right now").into_response();
+    }
     let result = match response.status().as_u16() {
         ..400 => "ok",
         401 | 403 => "denied",

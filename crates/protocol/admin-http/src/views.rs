@@ -33,11 +33,23 @@ pub(crate) struct Page<T> {
     items: Vec<T>,
     /// The `after` of the next page; `null` on the last one.
     next: Option<String>,
+    /// Only in the answer to `partial=true`: whether items are missing, because a part of the cluster is unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    partial: Option<bool>,
 }
 
 impl<T> Page<T> {
     pub(crate) fn new(items: Vec<T>, next: Option<String>) -> Self {
-        Self { items, next }
+        Self {
+            items,
+            next,
+            partial: None,
+        }
+    }
+
+    pub(crate) fn with_partial(self, partial: Option<bool>) -> Self {
+        Self { partial, ..self }
     }
 
     /// Takes the items of a page, and one more if there is a next page.
@@ -45,17 +57,14 @@ impl<T> Page<T> {
         let has_more = items.len() > usize::from(limit);
         items.truncate(limit.into());
         let next = items.last().filter(|_| has_more).map(cursor);
-        Self { items, next }
+        Self::new(items, next)
     }
 }
 
 /// A list that is short enough for one page.
 impl<T> FromIterator<T> for Page<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        Self {
-            items: items.into_iter().collect(),
-            next: None,
-        }
+        Self::new(items.into_iter().collect(), None)
     }
 }
 

@@ -1,17 +1,24 @@
 //! Reads the [ordered lists](mailstore::account_lists) of a domain's accounts.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use async_trait::async_trait;
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt};
 use mailstore::account_lists::{
-    AccountList, ListOrder, ListQuery, NamedAccount, Ranking, SMALL_DOMAIN_ACCOUNTS_MAX, Survey, Surveyor,
+    AccountList, DomainList, ListOrder, ListQuery, NamedAccount, Ranking, SMALL_DOMAIN_ACCOUNTS_MAX, Survey,
+    Surveyor,
 };
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountLists, AccountPage, TenantAdministration};
-use mailstore::query::AccountInfo;
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, ErrorKind, StoreError};
 
 use crate::AccountRouter;
-use crate::domain_index::in_rounds;
+use crate::domain_index::CONCURRENT_CALLS_MAX;
+
+/// How long a partial list waits for a group. An election takes less.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 #[async_trait]
 impl AccountLists for AccountRouter {
@@ -45,9 +52,38 @@ impl AccountLists for AccountRouter {
         )
         .await
     }
+
+    async fn reachable_domains(&self) -> Result<DomainList, StoreError> {
+        let router = self.impatient();
+        let index = async {
+            // Any name shows whether the index is complete.
+            let any = DomainName::parse("invalid")?;
+            router.look_up_domain(&any).await.ok()
+        };
+        let (index, listed) = futures::join!(index, router.domains_of_groups().collect::<Vec<_>>());
+        if index.is_some_and(|index| !index.is_complete) {
+            let domains = self.domain_list().await?;
+            return Ok(DomainList {
+                domains,
+                is_partial: false,
+            });
+        }
+        let mut list = DomainList::default();
+        for domain in listed {
+            match domain {
+                Err(error) if error.kind() == ErrorKind::Transient => list.is_partial = true,
+                domain => list.domains.push(domain?),
+            }
+        }
+        Ok(list)
+    }
 }
 
 impl AccountRouter {
+    fn impatient(&self) -> Self {
+        self.clone().map_router(|router| router.with_patience(PATIENCE))
+    }
+
     async fn page_by_address(
         &self,
         name: &DomainName,
@@ -77,16 +113,16 @@ impl AccountRouter {
         entries.retain(|entry| entry.name.starts_with(prefix));
         let has_more = entries.len() > usize::from(query.limit);
         entries.truncate(query.limit.into());
-        let mut accounts = self
-            .current_accounts(name, entries.iter().map(|entry| entry.account).collect())
-            .await?;
+        let ids = Vec::from_iter(entries.iter().map(|entry| entry.account));
+        let mut list = self.current_accounts(name, &ids, query).await?;
         // An interrupted rename leaves an account under its old name.
-        accounts.retain(|info| info.account.address.local_part().starts_with(prefix));
-        let last = entries.last().filter(|_| has_more);
-        Ok(Some(AccountList {
-            accounts,
-            next: last.map(|last| format!("{}:{}", last.account, last.name)),
-        }))
+        list.accounts
+            .retain(|info| info.account.address.local_part().starts_with(prefix));
+        list.next = entries
+            .last()
+            .filter(|_| has_more)
+            .map(|last| format!("{}:{}", last.account, last.name));
+        Ok(Some(list))
     }
 
     async fn page_by_rank(
@@ -102,25 +138,46 @@ impl AccountRouter {
         };
         let ranked = &survey.ranked(ranking).first;
         let page = ranked.iter().skip(start).take(query.limit.into());
-        let mut accounts = self.current_accounts(name, page.copied().collect()).await?;
-        accounts.retain(|info| ranking.includes(info, self.now()));
+        let mut list = self
+            .current_accounts(name, &Vec::from_iter(page.copied()), query)
+            .await?;
+        list.accounts.retain(|info| ranking.includes(info, self.now()));
         let end = start.saturating_add(query.limit.into());
-        Ok(Some(AccountList {
-            accounts,
-            next: (end < ranked.len()).then(|| end.to_string()),
-        }))
+        list.next = (end < ranked.len()).then(|| end.to_string());
+        Ok(Some(list))
     }
 
     /// Returns those of the accounts that are still in the domain, in the same order.
     async fn current_accounts(
         &self,
         name: &DomainName,
-        ids: Vec<AccountId>,
-    ) -> Result<Vec<AccountInfo>, StoreError> {
-        let lookups = Vec::from_iter(ids.into_iter().map(|id| Ok(self.account_in(name, id))));
-        let found = in_rounds(stream::iter(lookups)).boxed();
-        let current = found.try_filter_map(|found| future::ok(found.map(|(info, _)| info)));
-        current.try_collect().await
+        ids: &[AccountId],
+        query: &ListQuery,
+    ) -> Result<AccountList, StoreError> {
+        let router = &if query.may_be_partial {
+            self.impatient()
+        } else {
+            self.clone()
+        };
+        let (mut list, mut unavailable) = (AccountList::default(), BTreeSet::new());
+        for round in ids.chunks(CONCURRENT_CALLS_MAX) {
+            let round = Vec::from_iter(
+                round
+                    .iter()
+                    .filter(|id| !unavailable.contains(&self.group_at(**id))),
+            );
+            let found = join_all(round.iter().map(|id| router.account_in(name, **id))).await;
+            for (id, found) in round.into_iter().zip(found) {
+                match found {
+                    Err(error) if query.may_be_partial && error.kind() == ErrorKind::Transient => {
+                        unavailable.insert(self.group_at(*id));
+                    }
+                    found => list.accounts.extend(found?.map(|(info, _)| info)),
+                }
+            }
+        }
+        list.is_partial = !unavailable.is_empty();
+        Ok(list)
     }
 }
 

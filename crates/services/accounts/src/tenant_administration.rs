@@ -228,17 +228,21 @@ impl AccountRouter {
 
     /// Returns the domains of all groups, ordered by name.
     pub(crate) async fn all_domains(&self) -> Result<Vec<Domain>, StoreError> {
-        let listed = self.list_groups(Listing {
+        let mut domains: Vec<_> = self.domains_of_groups().try_collect().await?;
+        domains.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(domains)
+    }
+
+    /// An unavailable group yields an error, and the others follow.
+    pub(crate) fn domains_of_groups(&self) -> BoxStream<Result<Domain, StoreError>> {
+        self.list_groups(Listing {
             subject: "domains",
             concurrency: CONCURRENT_CALLS_MAX,
             position: |domain: &Domain| (domain.name.id().slot(), domain.name.id()),
             list: Arc::new(|node, group| {
                 Box::pin(async move { Ok(stream::iter(node.domains(group).await?).map(Ok).boxed()) })
             }),
-        });
-        let mut domains: Vec<_> = listed.try_collect().await?;
-        domains.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(domains)
+        })
     }
 
     async fn check_alias_target(&self, target: &DomainName) -> Result<(), StoreError> {

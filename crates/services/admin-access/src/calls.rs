@@ -108,6 +108,7 @@ mailstore::account_list_calls!(guarded {
 
     account_page(name, query) = quiet(View, Target::Domain(name));
     domain_summary(name) = quiet(View, Target::Domain(name));
+    reachable_domains() = quiet(View, Target::OwnDomains), then keep_own_reachable;
 });
 
 mailstore::forwarding_calls!(guarded {

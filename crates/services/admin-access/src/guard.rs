@@ -7,6 +7,7 @@ use std::time::Duration;
 use audit::{Actor, Entry, Outcome, Via};
 use futures::StreamExt;
 use mailstore::StoreError;
+use mailstore::account_lists::DomainList;
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::domain::Domain;
@@ -252,6 +253,15 @@ impl Permit<'_> {
             entry.finish(Outcome::Failed, Some(rejection));
         }
         self.finish(result)?.map_err(TokenError::Refused)
+    }
+
+    pub(crate) fn keep_own_reachable(
+        self,
+        result: Result<DomainList, StoreError>,
+    ) -> Result<DomainList, StoreError> {
+        let is_partial = result.as_ref().is_ok_and(|list| list.is_partial);
+        let domains = self.keep_own_domains(result.map(|list| list.domains))?;
+        Ok(DomainList { domains, is_partial })
     }
 
     pub(crate) fn keep_own_domains(

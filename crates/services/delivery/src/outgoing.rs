@@ -16,6 +16,7 @@ mod report;
 mod scheduled;
 mod send;
 mod size_limit;
+mod stall;
 mod status;
 mod team_copies;
 
@@ -44,6 +45,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::held::CopyCheck;
 use self::size_limit::SizeLimit;
+use self::stall::Stall;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
 use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
@@ -101,6 +103,7 @@ pub struct Outbox {
     returned: OnceLock<Counter<u64>>,
     /// The last connection error, for administrators.
     send_error: Mutex<Option<String>>,
+    stall: Mutex<Stall>,
     size_limit: SizeLimit,
     log_throttle: LogThrottle<ThrottledProblem>,
 }
@@ -137,6 +140,7 @@ impl Outbox {
             recipients: OnceLock::new(),
             returned: OnceLock::new(),
             send_error: Mutex::default(),
+            stall: Mutex::default(),
             size_limit: SizeLimit::default(),
             log_throttle: LogThrottle::new(PROBLEMS_MAX),
         }
@@ -157,6 +161,9 @@ impl Outbox {
     /// Records the result of a connection attempt.
     fn record_connection(&self, error: Option<&SmarthostError>) {
         *self.send_error.lock() = error.map(SmarthostError::detail);
+        self.stall
+            .lock()
+            .record_connection(error.is_some(), self.store.steady_now());
     }
 
     /// Counts a bounce that was stored for the account's owner because it could not be sent.
@@ -217,6 +224,22 @@ impl Outbox {
             .u64_observable_gauge("facteur_outgoing_held")
             .with_callback(move |observer| observer.observe(outbox.is_holding_mail().into(), &[]))
             .build();
+        let outbox = Arc::clone(self);
+        meter
+            .f64_observable_gauge("facteur_outgoing_stalled")
+            .with_callback(move |observer| observer.observe(outbox.stalled_for().as_secs_f64(), &[]))
+            .build();
+    }
+
+    fn stalled_for(&self) -> Duration {
+        let (waiting, _) = self
+            .schedule
+            .waiting(|group| self.store.replication().leads(group));
+        let mut stall = self.stall.lock();
+        if waiting == 0 {
+            *stall = Stall::default();
+        }
+        stall.duration(self.store.steady_now())
     }
 
     /// Returns whether mail can leave at all.

@@ -269,12 +269,17 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_outgoing_waiting",
         &[],
-        "Queued messages of scripts, forwards and team addresses, in groups that this node leads.",
+        "Queued messages of webmail, forwards, filters and team addresses, in groups that this node leads.",
     ),
     in_seconds(gauge(
         "facteur_outgoing_age",
         &[],
         "Age of the oldest message in the outgoing queue; 0 if it is empty.",
+    )),
+    in_seconds(gauge(
+        "facteur_outgoing_stalled",
+        &[],
+        "How long due mail has waited while the smarthost was unreachable, or deferred at least three messages and accepted none.",
     )),
     gauge(
         "facteur_outgoing_held",
@@ -284,12 +289,12 @@ pub const METRICS: &[Metric] = &[
     counter(
         "facteur_outgoing_recipients",
         &[OUTGOING],
-        "Delivery attempts for recipients of mail from Sieve scripts and team addresses, by outcome.",
+        "Delivery attempts for recipients of outgoing mail, by outcome.",
     ),
     counter(
         "facteur_outgoing_returned",
         &[],
-        "Bounces for undeliverable mail from Sieve scripts, stored in the account's INBOX.",
+        "Bounces for undeliverable outgoing mail, stored in the account's INBOX.",
     ),
     counter(
         "facteur_webhook_requests",
@@ -618,6 +623,11 @@ pub const METRICS: &[Metric] = &[
         "facteur_certificate_expiry",
         &[CERTIFICATE],
         "Unix time at which a certificate in use expires; the earliest for each use.",
+    )),
+    in_seconds(gauge(
+        "facteur_certificate_overdue",
+        &[CERTIFICATE],
+        "Unix time after which that certificate's renewal is overdue: a quarter of its lifetime before it expires, at most 30 days.",
     )),
     gauge(
         "facteur_restart_blocked",

@@ -3,10 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// A certificate should have been renewed this long before it expires.
-const NOTICE: Duration = DAY.saturating_mul(30);
-/// Certificates valid for at most this long are renewed every few days, so they are always close to expiry.
-const BRIEF: Duration = DAY.saturating_mul(10);
+/// No certificate is overdue earlier than this before it expires.
+const NOTICE_MAX: Duration = DAY.saturating_mul(30);
 
 /// A certificate's validity period (RFC 5280 §4.1.2.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,13 +22,17 @@ impl Lifetime {
         self.ends.duration_since(now).unwrap_or_default()
     }
 
-    /// Returns whether renewal is overdue: less than 30 days remain, or, for a short-lived certificate, less than a
-    /// third of its validity.
+    /// Returns the time after which renewal is overdue: when a quarter of the period remains, or 30 days if that is less. ACME
+    /// clients and cert-manager renew when a third remains.
+    #[must_use]
+    pub fn overdue_after(&self) -> SystemTime {
+        self.ends - NOTICE_MAX.min(self.left(self.begins) / 4)
+    }
+
+    /// Returns whether renewal is overdue.
     #[must_use]
     pub fn is_overdue(&self, now: SystemTime) -> bool {
-        let whole = self.left(self.begins);
-        let notice = if whole <= BRIEF { whole / 3 } else { NOTICE };
-        self.left(now) < notice
+        now > self.overdue_after()
     }
 
     /// Returns whether the certificate is valid at this time.
@@ -61,8 +63,10 @@ mod tests {
         check(365, 30, false);
         check(365, 29, true);
         check(365, 0, true);
-        check(20, 19, true);
-        check(6, 3, false);
+        check(64, 21, false);
+        check(64, 15, true);
+        check(20, 19, false);
+        check(6, 2, false);
         check(6, 1, true);
     }
 

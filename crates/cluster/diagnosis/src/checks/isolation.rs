@@ -1,7 +1,8 @@
-//! Running processes that refuse each other. The other rules would take them for absent, and advise wrongly.
+//! Running processes that refuse each other, or are cut off. The other rules would take them for absent, and advise wrongly.
 
 use std::collections::BTreeSet;
 
+use mailstore::NodeId;
 use rpc::ProcessReport;
 use topology::NodeState;
 
@@ -66,4 +67,42 @@ pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
         let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
         Problem::new(Check::Nodes, &text, fix)
     }))
+}
+
+/// Returns the nodes of the primary site that respond and those that do not, if the former are no majority. The others may then serve
+/// the mail. Of two nodes, neither can alone.
+pub(crate) fn partition(cluster: &Diagnosis) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
+    let (state, foreign) = (&cluster.state, foreign(cluster));
+    let absences = Vec::from_iter(cluster.processes.iter().flat_map(|process| &process.absences));
+    let responds = |node: &NodeId| {
+        let name = state.name(*node);
+        state.is_reachable(*node)
+            || foreign.contains(name.as_str())
+            || absences.iter().any(|absence| absence.node == name)
+    };
+    let is_member = |node: &NodeId| {
+        state
+            .topology
+            .nodes
+            .get(node)
+            .is_some_and(|node| node.state != NodeState::Lost)
+    };
+    let (reached, others): (Vec<_>, Vec<_>) = state
+        .topology
+        .primary_nodes()
+        .filter(is_member)
+        .partition(responds);
+    (!reached.is_empty() && others.len() >= reached.len().max(2)).then_some((reached, others))
+}
+
+pub(super) fn minority(cluster: &Diagnosis) -> Vec<Problem> {
+    let found = partition(cluster).and_then(|(reached, others)| {
+        let names = Vec::from_iter(reached.iter().map(|node| cluster.state.name(*node)));
+        let verb = if names.len() == 1 { "reaches" } else { "reach" };
+        let text = format!("{} {verb} no majority of the storage nodes: ask another node", names.join(" and "));
+        let advice = "This view may be wrong. If another node says that mail is served, restart nothing, and repair the network. \
+            Follow the advice below only if no other node answers.";
+        Some(Problem::new(Check::Nodes, &text, cluster.node_process(*others.first()?).run(advice, "doctor")))
+    });
+    Vec::from_iter(found)
 }

@@ -69,7 +69,9 @@ impl Router {
     /// call.
     #[must_use]
     pub fn attempts(&self) -> Attempts {
-        let attempts = Attempts::new(self.inner.retry_policy, self.inner.retry_waits.clone());
+        let mut policy = self.inner.retry_policy;
+        policy.total = policy.total.min(self.patience.unwrap_or(policy.total));
+        let attempts = Attempts::new(policy, self.inner.retry_waits.clone());
         if self.is_unattended {
             attempts.unattended()
         } else {

@@ -2,7 +2,7 @@
 
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
-pub use crate::account_lists::{AccountList, AddressPage, ListQuery, NamedAccount, Survey};
+pub use crate::account_lists::{AccountList, AddressPage, DomainList, ListQuery, NamedAccount, Survey};
 pub use crate::address::Address;
 pub use crate::border::SourceValues;
 pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
@@ -148,6 +148,12 @@ port! {
         /// # Errors
         /// [`Rejection::Domain`](crate::Rejection::Domain), or a storage error.
         async fn domain_summary(&self, name: &DomainName) -> Result<Option<Survey>, StoreError>;
+
+        /// Lists the domains of the groups that respond within a few seconds.
+        ///
+        /// # Errors
+        /// If the domains are still being indexed, or a storage error other than an outage.
+        async fn reachable_domains(&self) -> Result<DomainList, StoreError>;
     }
 }
 

@@ -2,12 +2,14 @@
 
 mod select;
 
+use std::collections::BTreeSet;
+
 use imap_wire::command::{BasicList, List};
 use imap_wire::list_match::Pattern;
 use imap_wire::response::{self, ChildInfo, ListAttribute, ListForm, ListResponse};
 use imap_wire::types::{Capability, ListReturn, ListSelection, MailboxName, StatusItem};
 use mailstore::mailbox::{Mailbox, SpecialUse};
-use mailstore::name::normal_form;
+use mailstore::name::{self, normal_form};
 use mailstore::name_style::NameStyle;
 use mailstore::rights::Rights;
 use mailstore::{Rejection, StoreError};
@@ -42,14 +44,17 @@ pub(super) async fn list(connection: &mut Connection, list: List) -> CommandResu
     if my_rights && !offer.has(Capability::ListMyRights) {
         return Ok(Completion::bad("MYRIGHTS is not offered on this connection"));
     }
-    let visible = load(connection, &wanted).await?;
+    let (visible, presumed) = load(connection, &wanted).await?;
     let mut annotations = ListedAnnotations::load(connection, metadata).await?;
     let statuses = status.unwrap_or_default();
     status::enable_condstore_if_requested(connection, &statuses).await?;
     let tree = ShownTree::new(&visible.tree, connection.name_style());
     for listed in wanted.select(&tree) {
         let mut attributes = returns.attributes(&listed);
-        let existing = listed.mailbox.filter(|_| listed.selected);
+        // RFC 5819 §2 allows to leave out a status that cannot be looked up.
+        let existing = listed
+            .mailbox
+            .filter(|mailbox| listed.selected && !presumed.contains(&mailbox.name));
         let existing = existing.map(|mailbox| (mailbox, visible.location(&mailbox.name)));
         let is_unreadable = existing
             .as_ref()
@@ -71,7 +76,7 @@ pub(super) async fn list(connection: &mut Connection, list: List) -> CommandResu
         }
         connection.client.transport.checkpoint().await?;
     }
-    Ok(Completion::ok("Listed"))
+    Ok(completion(&visible))
 }
 
 /// LSUB (RFC 3501 §6.3.9): lists subscriptions. An unsubscribed parent of subscribed names is `\Noselect`.
@@ -92,7 +97,7 @@ pub(super) async fn lsub(connection: &mut Connection, list: BasicList) -> Comman
             ..ListSelection::default()
         },
     };
-    let visible = load(connection, &wanted).await?;
+    let (visible, _) = load(connection, &wanted).await?;
     let tree = ShownTree::new(&visible.tree, connection.name_style());
     for listed in wanted.select(&tree) {
         let no_select = listed.mailbox.is_none() || !listed.subscribed;
@@ -108,7 +113,7 @@ pub(super) async fn lsub(connection: &mut Connection, list: BasicList) -> Comman
         write(connection, ListForm::Lsub, &listed, attributes);
         connection.client.transport.checkpoint().await?;
     }
-    Ok(Completion::ok("Listed"))
+    Ok(completion(&visible))
 }
 
 /// XLIST, Google's predecessor of SPECIAL-USE: LIST with special uses and `\Inbox`.
@@ -124,7 +129,7 @@ pub(super) async fn xlist(connection: &mut Connection, list: BasicList) -> Comma
         ),
         selection: ListSelection::default(),
     };
-    let visible = load(connection, &wanted).await?;
+    let (visible, _) = load(connection, &wanted).await?;
     let tree = ShownTree::new(&visible.tree, connection.name_style());
     for listed in wanted.select(&tree) {
         let mut attributes = Returns::BASIC.attributes(&listed);
@@ -134,17 +139,31 @@ pub(super) async fn xlist(connection: &mut Connection, list: BasicList) -> Comma
         write(connection, ListForm::Xlist, &listed, &attributes);
         connection.client.transport.checkpoint().await?;
     }
-    Ok(Completion::ok("Listed"))
+    Ok(completion(&visible))
 }
 
-/// Loads the candidate mailboxes. Other accounts are queried only if a pattern can match their namespace.
-async fn load(connection: &Connection, wanted: &ListQuery) -> Result<VisibleMailboxes, Failure> {
+/// Loads the candidate mailboxes, and names those that are only presumed to exist. Other accounts are queried only if a pattern can
+/// match their namespace.
+async fn load(
+    connection: &Connection,
+    wanted: &ListQuery,
+) -> Result<(VisibleMailboxes, BTreeSet<name::MailboxName>), Failure> {
     let own = connection.own_store()?;
     let mut levels = shared_namespaces(&connection.services).iter();
-    Ok(match levels.any(|level| wanted.reaches(level)) {
+    let mut visible = match levels.any(|level| wanted.reaches(level)) {
         true => VisibleMailboxes::load(&own).await?,
         false => VisibleMailboxes::load_own(&own).await?,
-    })
+    };
+    let presumed = visible.presume_subscribed();
+    Ok((visible, presumed))
+}
+
+/// An incomplete list is no failure: mbsync and Roundcube would then lose the user's own mailboxes too.
+fn completion(visible: &VisibleMailboxes) -> Completion {
+    match visible.is_complete() {
+        true => Completion::ok("Listed"),
+        false => Completion::ok("Listed; some shared mailboxes are unavailable now"),
+    }
 }
 
 /// An empty pattern asks for the hierarchy delimiter (RFC 3501 §6.3.8).

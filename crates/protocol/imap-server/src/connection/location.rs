@@ -12,11 +12,12 @@ use futures::{StreamExt, stream};
 use imap_wire::response::ResponseCode;
 use imap_wire::types as wire;
 use mailstore::address::Address;
-use mailstore::mailbox::SpecialUse;
+use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::{MailboxName, NameError, SEPARATOR};
 use mailstore::query::{MailboxTree, TreeEntry};
 use mailstore::rights::{AccountAccess, MailboxAccess, Rights};
-use mailstore::{AccountId, BlobId, MailboxId, Rejection, StoreError};
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, UidValidity};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -110,6 +111,10 @@ pub(crate) struct VisibleMailboxes {
     others: HashMap<MailboxName, (MailboxLocation, Rights)>,
     /// Accounts that may share mailboxes but did not respond.
     unreachable: BTreeSet<AccountId>,
+    /// Whether the address of such an account could not be looked up.
+    has_unknown_owner: bool,
+    /// The prefixes of the accounts that responded.
+    answered: BTreeSet<Arc<str>>,
 }
 
 impl VisibleMailboxes {
@@ -120,6 +125,8 @@ impl VisibleMailboxes {
         }
         let (tree, public) = join(own.mailbox_tree(), public_account(own.services())).await;
         let mut visible = Self::without_others(own, tree?);
+        visible.has_unknown_owner = public.is_err();
+        let public = public.ok().flatten();
         let sharers = visible.tree.sharers.iter().copied().chain(public);
         let sharers: BTreeSet<AccountId> = sharers.collect();
         visible.add_shared_from(&sharers, public).await;
@@ -136,7 +143,27 @@ impl VisibleMailboxes {
 
     /// Returns whether all accounts that may share mailboxes responded.
     pub(crate) fn is_complete(&self) -> bool {
-        self.unreachable.is_empty()
+        self.unreachable.is_empty() && !self.has_unknown_owner
+    }
+
+    /// Lets the subscribed mailboxes of the owners that did not respond exist, and returns their names. A client deletes its copy of
+    /// a mailbox that is no longer listed. Nothing else is known of them.
+    pub(crate) fn presume_subscribed(&mut self) -> BTreeSet<MailboxName> {
+        let mut presumed = BTreeSet::new();
+        if self.is_complete() {
+            return presumed;
+        }
+        for entry in &mut Arc::make_mut(&mut self.tree).entries {
+            let level = owners_level(&entry.name, &self.own.services().options);
+            if entry.subscribed
+                && entry.mailbox.is_none()
+                && level.is_some_and(|level| !self.answered.contains(&*level))
+            {
+                entry.mailbox = Some(unknown_mailbox(entry.name.clone()));
+                presumed.insert(entry.name.clone());
+            }
+        }
+        presumed
     }
 
     fn without_others(own: &Arc<AccountStore>, tree: Arc<MailboxTree>) -> Self {
@@ -145,6 +172,8 @@ impl VisibleMailboxes {
             tree,
             others: HashMap::new(),
             unreachable: BTreeSet::new(),
+            has_unknown_owner: false,
+            answered: BTreeSet::new(),
         }
     }
 
@@ -165,6 +194,7 @@ impl VisibleMailboxes {
                     if is_public || !access.owner.as_str().contains(SEPARATOR) {
                         let level: Arc<str> = level_of(&access.owner, is_public).into();
                         found.extend(named(access.mailboxes, &store, &level));
+                        self.answered.insert(level);
                     }
                 }
                 // The owner was deleted, and the notification has not arrived yet.
@@ -182,17 +212,22 @@ impl VisibleMailboxes {
 
     /// Returns the owners of subscribed shared mailboxes that were not found. Grants to `anyone` are not announced to
     /// users, who must subscribe to see such mailboxes in LIST.
-    async fn missing_owners(&self) -> BTreeSet<AccountId> {
+    async fn missing_owners(&mut self) -> BTreeSet<AccountId> {
         let services = self.own.services();
         let missing =
             self.tree.entries.iter().filter(|entry| {
                 entry.subscribed && entry.mailbox.is_none() && is_below(&entry.name, &[OTHERS])
             });
+        let is_open = |name| {
+            owners_level(name, &services.options).is_some_and(|level| !self.answered.contains(&*level))
+        };
+        let missing = missing.filter(|entry| is_open(&entry.name));
         let owners = missing.filter_map(|entry| Some(split_owner(&entry.name, &services.options)?.0));
         let owners: BTreeSet<Address> = owners.collect();
         let owners = owners.into_iter().take(MISSING_OWNERS_MAX);
         let asked: Vec<_> = owners.map(|owner| account_at(services, owner)).collect();
         let found: Vec<_> = stream::iter(asked).buffered(ACCOUNTS_AT_ONCE).collect().await;
+        self.has_unknown_owner |= found.iter().any(Result::is_err);
         found
             .into_iter()
             .filter_map(|account| account.ok().flatten())
@@ -259,19 +294,44 @@ impl From<VisibleMailboxes> for Names {
 }
 
 /// Returns the public account. The lookup is cached, and the last result is reused if it fails.
-async fn public_account(services: &Services) -> Option<AccountId> {
-    let address = services.options.public_account.clone()?;
+async fn public_account(services: &Services) -> Result<Option<AccountId>, StoreError> {
+    let Some(address) = services.options.public_account.clone() else {
+        return Ok(None);
+    };
     let known = *services.public_account.lock();
     if let Some((account, since)) = known
         && since.elapsed() < PUBLIC_ACCOUNT_TTL
     {
-        return Some(account);
+        return Ok(Some(account));
     }
-    let Ok(found) = account_at(services, address).await else {
-        return known.map(|(account, _)| account);
+    let found = match account_at(services, address).await {
+        Err(error) => return known.map(|(account, _)| Some(account)).ok_or(error),
+        Ok(found) => found,
     };
     *services.public_account.lock() = found.map(|account| (account, Instant::now()));
-    found
+    Ok(found)
+}
+
+/// Returns a stand-in of which only the name may be shown.
+fn unknown_mailbox(name: MailboxName) -> Mailbox {
+    Mailbox {
+        id: MailboxId(0),
+        name,
+        uid_validity: UidValidity::MIN,
+        uid_next: None,
+        highest_modseq: ModSeq::ZERO,
+        expunge_floor: ModSeq::ZERO,
+        first_recent_uid: None,
+        messages: 0,
+        recent: 0,
+        unseen: 0,
+        deleted: 0,
+        size_bytes: 0,
+        special_use: SpecialUse::NONE,
+        keywords: Vec::new(),
+        created: Timestamp(0),
+        is_virtual: false,
+    }
 }
 
 /// Resolves an address to its account.

@@ -19,6 +19,7 @@ pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
     ClusterOverview {
         findings: findings.collect(),
         unchecked: cluster.unchecked.clone(),
+        unavailable_percent: cluster.unavailable_percent(),
         nodes: nodes(cluster),
         proxies: cluster
             .running()

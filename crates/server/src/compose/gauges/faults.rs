@@ -62,15 +62,19 @@ fn observe_certificates(meter: &Meter, context: &ProcessContext) {
             );
         })
         .build();
-    let certificates = context.certificates.clone();
-    meter
-        .u64_observable_gauge("facteur_certificate_expiry")
-        .with_callback(move |observer| {
-            for (used_for, lifetime) in certificates.lifetimes() {
-                observer.observe(unix_seconds(lifetime.ends), &[KeyValue::new("use", used_for)]);
-            }
-        })
-        .build();
+    let observe_times = |name, time: fn(&tls::Lifetime) -> std::time::SystemTime| {
+        let certificates = context.certificates.clone();
+        meter
+            .u64_observable_gauge(name)
+            .with_callback(move |observer| {
+                for (used_for, lifetime) in certificates.lifetimes() {
+                    observer.observe(unix_seconds(time(&lifetime)), &[KeyValue::new("use", used_for)]);
+                }
+            })
+            .build();
+    };
+    observe_times("facteur_certificate_expiry", |lifetime| lifetime.ends);
+    observe_times("facteur_certificate_overdue", tls::Lifetime::overdue_after);
     let certificates = context.certificates.clone();
     meter
         .u64_observable_gauge("facteur_certificate_authorities")

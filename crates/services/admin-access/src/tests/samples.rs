@@ -144,6 +144,7 @@ impl Sample for mailstore::account_lists::ListQuery {
             order: mailstore::account_lists::ListOrder::Address(String::new()),
             after: None,
             limit: 1,
+            may_be_partial: false,
         }
     }
 }

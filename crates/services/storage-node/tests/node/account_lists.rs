@@ -25,6 +25,7 @@ pub(crate) async fn listed(
         order,
         after: None,
         limit,
+        may_be_partial: false,
     };
     let mut addresses = Vec::new();
     loop {

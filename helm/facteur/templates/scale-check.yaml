@@ -1,0 +1,70 @@
+{{- /* Earlier images lack the command. */}}
+{{- $isEarlier := regexMatch `^v?0\.[0-4]\.` (toString .Values.image.tag) }}
+{{- if and .Values.tls.clusterSecret (not $isEarlier) }}
+{{- $settings := dict
+  "server" (dict "data_dir" "/data/facteur" "host_name" (include "facteur.hostName" .) "roles" (list "proxy"))
+  "tls" (dict "authority_dir" "/etc/facteur/tls")
+  "cluster" (dict "seeds" (list (printf "%s:7700" (include "facteur.nodesService" .)))) }}
+{{- /* Argo CD also runs the hook before the first sync, when cert-manager has issued nothing. */}}
+{{- $sources := include "facteur.proxyCertificates" . | fromYamlArray }}
+{{- range $sources }}{{ range $source := . }}{{ $_ := set $source "optional" true }}{{ end }}{{ end }}
+# Refuses a replica count that would stop a member of the cluster. Unlike the chart's guards, it also runs before a rollback, and in Argo CD.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "facteur.fullname" . }}-scale
+  labels:
+    {{- include "facteur.labels" . | nindent 4 }}
+    app.kubernetes.io/component: scale-check
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      # The network policies let the release's pods reach the storage nodes.
+      labels:
+        {{- include "facteur.selector" . | nindent 8 }}
+        app.kubernetes.io/component: scale-check
+        {{- with .Values.proxy.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.proxy.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      restartPolicy: Never
+      {{- include "facteur.podCommon" (list . .Values.proxy) | nindent 6 }}
+      containers:
+        - name: facteur
+          {{- include "facteur.image.fields" . | nindent 10 }}
+          args: [check-scale, {{ include "facteur.firstNodeId" . | quote }}, {{ include "facteur.lastNodeId" . | quote }}]
+          env:
+            {{- include "facteur.variables" $settings | trim | nindent 12 }}
+          resources:
+            requests:
+              cpu: 10m
+              memory: 32Mi
+            limits:
+              memory: 256Mi
+          securityContext:
+            {{- include "facteur.containerSecurity" . | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            - name: tls
+              mountPath: /etc/facteur/tls
+              readOnly: true
+      volumes:
+        - name: data
+          emptyDir:
+            sizeLimit: 16Mi
+        - name: tls
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- toYaml $sources | nindent 14 }}
+{{- end }}

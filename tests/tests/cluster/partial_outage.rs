@@ -1,0 +1,198 @@
+//! While some groups are down, no answer presents what they hold as absent.
+
+use std::net::SocketAddr;
+use std::thread;
+
+use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::network::Party;
+use cluster_tests::ports::free_address;
+use cluster_tests::{Imap, Program, Server, wait};
+use mailstore::domain::DomainName;
+use serde_json::Value;
+
+use super::slots::move_to_group;
+
+const READER: &str = "alice@%";
+const OWNER: &str = "bob@%";
+const SHARED: &str = "Other Users/bob@%/INBOX";
+
+/// Replaces `%` by a domain that is in group 1.
+fn named(text: &str) -> String {
+    let mut names = (0..).map(|number| format!("d{number}.example"));
+    let domain = names.find(|name| DomainName::parse(name).is_some_and(|name| name.id().slot().0 % 4 == 0));
+    text.replace('%', &domain.expect("a domain"))
+}
+
+/// The commands whose answer combines groups. Each exits with 75.
+const COMMANDS: [&str; 10] = [
+    "account list",
+    "account list --domain %",
+    "alias list",
+    "domain list",
+    "session list",
+    "queue list",
+    "group list",
+    "cluster status",
+    "doctor",
+    "mail remove --domain % --subject phishing --since 1d",
+];
+
+/// The same for the REST API. Each answers 503.
+const PATHS: [&str; 7] = [
+    "domains",
+    "domains/%/accounts",
+    "domains/%/accounts?order=address",
+    "domains/%/accounts?order=fullest",
+    "domains/%/aliases",
+    "domains/%/summary",
+    "domains/%/usage",
+];
+
+struct Api<'a> {
+    node: &'a Server,
+    address: SocketAddr,
+    token: &'a str,
+}
+
+impl Api<'_> {
+    fn get(&self, path: &str) -> Value {
+        let url = format!("https://{}/v1/{path}", self.address);
+        let url = named(&url);
+        let curl =
+            Program::new("curl").arguments(["--silent", "--oauth2-bearer", self.token, &url, "--cacert"]);
+        serde_json::from_str(&curl.arguments([&self.node.certificates().ca]).succeed().text()).expect("JSON")
+    }
+}
+
+/// Groups 2 and 3 have two of their voters on the last two nodes.
+fn start(api: SocketAddr) -> Cluster {
+    let plan = Plan {
+        nodes: 4,
+        ..Plan::default()
+    };
+    let cluster = Cluster::build(plan, |party, options| {
+        let options = options.set("storage", "groups", "4");
+        match party {
+            Party::Node(0) => options.set("listen", "api", &format!("[\"{api}\"]")),
+            _ => options,
+        }
+    });
+    let node = &cluster.nodes[0];
+    let [reader, owner] = [READER, OWNER].map(named);
+    for (account, group) in [(&reader, 1), (&owner, 2)] {
+        node.add_account(account, &cluster.access().password, &[]);
+        move_to_group(node, &[account], group);
+    }
+    node.admin_ok(&["alias", "add", &owner, &named("sales@%")]);
+    node.admin_ok(&["acl", "set", &owner, "INBOX", &reader, "lr"]);
+    cluster
+}
+
+fn check_imap(reader: &mut Imap) {
+    for command in [
+        "LIST \"\" *",
+        "LSUB \"\" *",
+        "LIST (SUBSCRIBED) \"\" * RETURN (STATUS (MESSAGES))",
+    ] {
+        let listed = reader.ok(command);
+        let lines = listed.lines();
+        let shared = Vec::from_iter(lines.iter().filter(|line| line.contains(&named(SHARED))));
+        assert!(
+            matches!(shared[..], [line] if !line.contains("\\No")),
+            "{command}: {lines:?}"
+        );
+        assert!(listed.text.contains("unavailable"), "{}", listed.text);
+    }
+    reader.ok("SELECT INBOX");
+}
+
+#[test]
+fn every_answer_is_whole_marked_or_a_temporary_failure() {
+    let address = free_address();
+    let mut cluster = start(address);
+    let token = cluster.nodes[0].admin_ok(&["token", "add", "desk", "--role", "site-admin"]);
+    let id = cluster.nodes[0].admin_json(&["account", "show", &named(READER)])["id"].take();
+    let [mut reader, mut selecting] = [(); 2].map(|()| Imap::login_as(cluster.access(), &named(READER)));
+    reader.ok(named(&format!("SUBSCRIBE \"{SHARED}\"")));
+    cluster.nodes[2..].iter_mut().for_each(Server::kill);
+
+    let node = &cluster.nodes[0];
+    let api = &Api {
+        node,
+        address,
+        token: token.trim(),
+    };
+    // Each waits until its retries have ended.
+    thread::scope(|scope| {
+        for command in COMMANDS {
+            scope.spawn(move || {
+                let ended = node.administer(&Vec::from_iter(named(command).split(' ')), "");
+                assert_eq!(ended.status.code(), Some(75), "{ended}");
+            });
+        }
+        for path in PATHS {
+            scope.spawn(move || assert_eq!(api.get(path)["status"], 503, "{path}"));
+        }
+        scope.spawn(|| {
+            assert!(
+                selecting
+                    .refused(named(&format!("SELECT \"{SHARED}\"")))
+                    .text
+                    .contains("[UNAVAILABLE]")
+            )
+        });
+        assert_eq!(
+            api.get(&format!("accounts/{}", id.as_str().expect("an ID")))["address"],
+            named(READER)
+        );
+        scope.spawn(|| check_imap(&mut reader));
+        for (path, key, expected) in [
+            ("domains?", "name", "%"),
+            ("domains/%/accounts?order=address&", "address", READER),
+        ] {
+            let page = api.get(&format!("{path}partial=true"));
+            let found = Vec::from_iter(
+                page["items"]
+                    .as_array()
+                    .expect("items")
+                    .iter()
+                    .map(|item| &item[key]),
+            );
+            assert!(page["partial"] == true && found == [&named(expected)], "{page}");
+        }
+    });
+    let site = api.get("site");
+    assert_eq!(
+        site["cluster"]["findings"][0]["text"],
+        "node-1 and node-2 reach no majority of the storage nodes: ask another node"
+    );
+    assert!(
+        (70..80).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")),
+        "{site}"
+    );
+
+    let check_scale = |last| {
+        cluster.proxies[0].administer(
+            &[
+                "check-scale",
+                "1",
+                last,
+                "--data-dir",
+                &format!("{}-hook", cluster.proxies[0].data().display()),
+            ],
+            "",
+        )
+    };
+    let refused = check_scale("3");
+    assert!(
+        refused.status.code() == Some(78) && refused.errors.contains("stop node-4"),
+        "{refused}"
+    );
+    assert!(check_scale("4").text().contains("keeps every member"));
+    cluster.nodes[..2].iter_mut().for_each(Server::kill);
+    let unchecked = check_scale("3");
+    assert!(
+        unchecked.status.success() && unchecked.errors.contains("not checked"),
+        "{unchecked}"
+    );
+}
