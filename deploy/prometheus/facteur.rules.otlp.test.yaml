@@ -252,6 +252,8 @@ tests:
         values: 0x4
       - series: facteur_groups_quorum_at_risk{job="a", instance="s1"}
         values: 1x4
+      - series: facteur_outgoing_stalled_seconds{job="a", instance="s1"}
+        values: 1000x4
       - series: facteur_groups_diverged{job="a", instance="s1"}
         values: 1x4
       - series: facteur_replication_lag{job="a", instance="s1", peer="node-2"}
@@ -278,7 +280,7 @@ tests:
       - expr: count(ALERTS{job="a"})
         eval_time: 1m
         exp_samples:
-          - value: 11
+          - value: 12
       - expr: ALERTS{job="a"}
         eval_time: 1m45s
 

@@ -319,6 +319,30 @@ tests:
       - expr: ALERTS{alertname="ScriptMailWaits"}
         eval_time: 2h
 
+  - name: OutgoingMailStalled pages once after 15 minutes, but not for a short outage or for mail that only waits
+    interval: 1m
+    input_series:
+      - series: facteur_outgoing_stalled_seconds{job="facteur", instance="s1"}
+        values: 0+60x20 0x5
+      - series: facteur_outgoing_stalled_seconds{job="facteur", instance="s2"}
+        values: 0 0+60x19 0x5
+      - series: facteur_outgoing_stalled_seconds{job="short", instance="s1"}
+        values: 0+60x12 0+60x12
+      - series: facteur_outgoing_stalled_seconds{job="limited", instance="s1"}
+        values: 0x25
+      - series: facteur_outgoing_age_seconds{job="limited", instance="s1"}
+        values: 1000+60x25
+    promql_expr_test:
+      - expr: ALERTS{alertname="OutgoingMailStalled"}
+        eval_time: 14m
+      - expr: ALERTS{alertname="OutgoingMailStalled"}
+        eval_time: 16m
+        exp_samples:
+          - labels: ALERTS{alertname="OutgoingMailStalled", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="OutgoingMailStalled"}
+        eval_time: 21m
+
   - name: OutgoingMailHeld pages once for a cluster, until the hold ends
     interval: 1m
     input_series:
@@ -1441,7 +1465,7 @@ tests:
         eval_time: 6h50m
 
   # Test time starts at the Unix epoch, so 1,209,600 is the end of day 14.
-  - name: CertificateExpires fires 14 days before expiry, and resolves on renewal
+  - name: CertificateExpires fires 14 days before expiry for a process of 0.4.0, and resolves on renewal
     interval: 1m
     input_series:
       - series: facteur_certificate_expiry_seconds{job="facteur", instance="p1", use="mail"}
@@ -1458,6 +1482,75 @@ tests:
             value: 1
       - expr: ALERTS{alertname="CertificateExpires"}
         eval_time: 2h
+
+  - name: CertificateExpires scales with the lifetime, and assumes 30 days of notice for a process of 0.4.0
+    interval: 5m
+    input_series:
+      - series: facteur_certificate_expiry_seconds{job="27-of-64-days", instance="p1", use="mail"}
+        values: 2332800x14
+      - series: facteur_certificate_overdue_seconds{job="27-of-64-days", instance="p1", use="mail"}
+        values: 950400x14
+      - series: facteur_certificate_expiry_seconds{job="21-of-64-days", instance="p1", use="mail"}
+        values: 1814400x14
+      - series: facteur_certificate_overdue_seconds{job="21-of-64-days", instance="p1", use="mail"}
+        values: 432000x14
+      - series: facteur_certificate_expiry_seconds{job="15-of-64-days", instance="p1", use="mail"}
+        values: 1296000x14
+      - series: facteur_certificate_overdue_seconds{job="15-of-64-days", instance="p1", use="mail"}
+        values: -86400x14
+      - series: facteur_certificate_expiry_seconds{job="8-of-64-days", instance="p1", use="mail"}
+        values: 691200x14
+      - series: facteur_certificate_overdue_seconds{job="8-of-64-days", instance="p1", use="mail"}
+        values: -691200x14
+      - series: facteur_certificate_expiry_seconds{job="7-of-64-days", instance="p1", use="mail"}
+        values: 604800x14
+      - series: facteur_certificate_overdue_seconds{job="7-of-64-days", instance="p1", use="mail"}
+        values: -777600x14
+      - series: facteur_certificate_expiry_seconds{job="48-of-144-hours", instance="p1", use="mail"}
+        values: 172800x14
+      - series: facteur_certificate_overdue_seconds{job="48-of-144-hours", instance="p1", use="mail"}
+        values: 43200x14
+      - series: facteur_certificate_expiry_seconds{job="30-of-144-hours", instance="p1", use="mail"}
+        values: 108000x14
+      - series: facteur_certificate_overdue_seconds{job="30-of-144-hours", instance="p1", use="mail"}
+        values: -21600x14
+      - series: facteur_certificate_expiry_seconds{job="12-of-144-hours", instance="p1", use="mail"}
+        values: 43200x14
+      - series: facteur_certificate_overdue_seconds{job="12-of-144-hours", instance="p1", use="mail"}
+        values: -86400x14
+      - series: facteur_certificate_expiry_seconds{job="31-of-365-days", instance="p1", use="mail"}
+        values: 2678400x14
+      - series: facteur_certificate_overdue_seconds{job="31-of-365-days", instance="p1", use="mail"}
+        values: 86400x14
+      - series: facteur_certificate_expiry_seconds{job="29-of-365-days", instance="p1", use="mail"}
+        values: 2505600x14
+      - series: facteur_certificate_overdue_seconds{job="29-of-365-days", instance="p1", use="mail"}
+        values: -86400x14
+      - series: facteur_certificate_expiry_seconds{job="13-of-365-days", instance="p1", use="mail"}
+        values: 1123200x14
+      - series: facteur_certificate_overdue_seconds{job="13-of-365-days", instance="p1", use="mail"}
+        values: -1468800x14
+      - series: facteur_certificate_expiry_seconds{job="expired", instance="p1", use="mail"}
+        values: -86400x14
+      - series: facteur_certificate_overdue_seconds{job="expired", instance="p1", use="mail"}
+        values: -1468800x14
+      - series: facteur_certificate_expiry_seconds{job="31-days-on-0.4.0", instance="p1", use="mail"}
+        values: 2678400x14
+      - series: facteur_certificate_expiry_seconds{job="29-days-on-0.4.0", instance="p1", use="mail"}
+        values: 2505600x14
+    promql_expr_test:
+      - expr: count by (job, severity, alertstate) (ALERTS{alertname="CertificateExpires"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{job="15-of-64-days", severity="warning", alertstate="firing"}', value: 1}
+          - {labels: '{job="8-of-64-days", severity="warning", alertstate="firing"}', value: 1}
+          - {labels: '{job="7-of-64-days", severity="critical", alertstate="firing"}', value: 1}
+          - {labels: '{job="30-of-144-hours", severity="warning", alertstate="firing"}', value: 1}
+          - {labels: '{job="12-of-144-hours", severity="critical", alertstate="firing"}', value: 1}
+          - {labels: '{job="29-of-365-days", severity="warning", alertstate="firing"}', value: 1}
+          - {labels: '{job="13-of-365-days", severity="critical", alertstate="firing"}', value: 1}
+          - {labels: '{job="expired", severity="critical", alertstate="firing"}', value: 1}
+          - {labels: '{job="29-days-on-0.4.0", severity="warning", alertstate="firing"}', value: 1}
 
   - name: VersionSkew fires on an incomplete upgrade, and resolves after the last process
     interval: 1m

@@ -274,6 +274,46 @@ groups:
           description: >-
             At this rate, {{ $labels.job }} will miss its 30-day objective of 99.9% for {{ $labels.path }}.
           runbook_url: docs/runbooks/PathErrorBurn.md
+      - record: job:facteur_connections_logged_in:sum
+        expr: >-
+          sum by (namespace, job) (facteur_connections{protocol=~"imaps?|pop3s?|managesieve", state!="not-authenticated"})
+      # 1 if a path was busy in 50 of the last 60 minutes, otherwise 0. One client that synchronises or retries can keep
+      # up a high rate, and its attempts to send cause lookups for `receiving`, so the rate alone does not suffice.
+      # A silent path has no samples: the last one says how it was before the silence.
+      - record: path:facteur_answers:busy
+        expr: >-
+          (
+            (
+              count_over_time((path:facteur_answers:rate5m{path="receiving"} >= 0.2)[1h:1m]) >= 50
+              and on (namespace, job) sum by (namespace, job) (increase(facteur_lmtp_recipients_total[1h])) >= 60
+              or count_over_time((path:facteur_answers:rate5m{path="sending"} >= 1)[1h:1m]) >= 50
+              or count_over_time((path:facteur_answers:rate5m{path="reading"} >= 1)[1h:1m]) >= 50
+              and on (namespace, job) avg_over_time(job:facteur_connections_logged_in:sum[1h]) >= 20
+              or count_over_time((path:facteur_answers:rate5m{path="jmap"} >= 1)[1h:1m]) >= 50
+              and on (namespace, job) sum by (namespace, job) (
+                increase(facteur_jmap_calls_total{method="Email/set", result="ok"}[1h])
+              ) >= 60
+            ) * 0 + 1
+            or 0 * path:facteur_answers:rate5m
+          )
+          and path:facteur_answers:rate5m > 0
+      # NoProxy covers a cluster without proxies. The window keeps the alert open while the only proxy restarts.
+      - record: path:facteur_answers:silent
+        expr: >-
+          last_over_time(path:facteur_answers:busy[1d]) == 1
+          and path:facteur_answers:rate5m == 0
+          and on (namespace, job) last_over_time(job:facteur_processes:running{role="proxy"}[5m])
+      - alert: PathSilent
+        expr: path:facteur_answers:silent
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No request for {{ $labels.path }} has arrived for 15 minutes"
+          description: >-
+            {{ $labels.job }} was steadily busy with {{ $labels.path }} until then, and its proxies are running. A
+            firewall, a load balancer or the MTA probably keeps the requests from reaching them.
+          runbook_url: docs/runbooks/PathSilent.md
 
   # Multi-window burn rate alerts on 30-day error budgets: 0.1% of logins may fail and 1% of interactive commands may be
   # slow. `critical` fires if a budget would be exhausted in two days (burn rate 14.4) or five (6), `warning` at a burn
@@ -392,6 +432,20 @@ groups:
             A migration backend of {{ $labels.job }} is unavailable. Users who are not yet migrated cannot log in, and
             their mail is queuing at the MTAs.
           runbook_url: docs/runbooks/HomeServerAway.md
+      # The gauge holds the duration, so the rule needs no `for`.
+      - alert: OutgoingMailStalled
+        expr: >-
+          max by (namespace, job) (
+            facteur_outgoing_stalled_seconds unless on (namespace, job, instance) instance:facteur_process:silent
+          ) >= 900
+        labels:
+          severity: critical
+        annotations:
+          summary: "Outgoing mail has been stalled for {{ $value | humanizeDuration }}"
+          description: >-
+            The smarthost of {{ $labels.job }} is unreachable from a storage node, or defers all its mail. Messages from
+            webmail, forwards, auto-replies and mail to team addresses stay queued, and their senders are not told.
+          runbook_url: docs/runbooks/OutgoingMailStalled.md
       - alert: ScriptMailWaits
         expr: >-
           max by (namespace, job) (
@@ -401,10 +455,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Outgoing Sieve mail has been queued for {{ $value | humanizeDuration }}"
+          summary: "Outgoing mail has been queued for {{ $value | humanizeDuration }}"
           description: >-
-            The smarthost of {{ $labels.job }} is not accepting some or all redirects and auto-replies. They are retried
-            for several days, then bounced.
+            The smarthost of {{ $labels.job }} is not accepting some or all messages from webmail, forwards, auto-replies
+            or mail to team addresses. They are retried for several days, then bounced.
           runbook_url: docs/runbooks/ScriptMailWaits.md
       - alert: OutgoingMailHeld
         expr: >-
@@ -428,7 +482,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} bounces could not be sent"
           description: >-
-            The smarthost of {{ $labels.job }} rejects bounces for outgoing Sieve mail, or has been unreachable for
+            The smarthost of {{ $labels.job }} rejects bounces for outgoing mail, or has been unreachable for
             days. The bounces were stored in the INBOX of the account owners instead.
           runbook_url: docs/runbooks/ScriptMailReturned.md
       - alert: WebhookBacklog
@@ -928,9 +982,16 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} answers {{ $value | humanizePercentage }} of valid requests with a
             server error. Provisioning and password changes fail.
           runbook_url: docs/runbooks/ApiRequestsFail.md
+      # How long before its expiry a certificate is overdue. Version 0.4.0 exports no deadline, and gives 30 days.
+      - record: instance:facteur_certificate_notice:seconds
+        expr: >-
+          min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds)
+          - min by (namespace, job, instance, pod, use) (facteur_certificate_overdue_seconds)
+          or 30 * 86400 * group by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds)
       - alert: CertificateExpires
         expr: >-
-          min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time() < 14 * 86400
+          min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time()
+          < instance:facteur_certificate_notice:seconds * 14 / 30
           unless on (namespace, job, instance) instance:facteur_process:silent
         for: 15m
         labels:
@@ -941,12 +1002,12 @@ groups:
             The certificate has not been renewed. After it expires, clients (for `mail`) or cluster peers (for all
             others) will reject connections with {{ $labels.instance }} {{ $labels.pod }}.
           runbook_url: docs/runbooks/CertificateExpires.md
-      # A certificate that is renewed on schedule can spend a few hours within its last 30 days.
+      # The wait covers a renewal right at the deadline. A six-day certificate is critical 19 hours after it.
       - alert: CertificateExpires
         expr: >-
           min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time()
-          < 30 * 86400 >= 14 * 86400
-        for: 1d
+          < instance:facteur_certificate_notice:seconds >= instance:facteur_certificate_notice:seconds * 14 / 30
+        for: 1h
         labels:
           severity: warning
         annotations:

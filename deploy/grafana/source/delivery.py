@@ -1,7 +1,7 @@
-"""Delivery dashboard: incoming LMTP deliveries, outgoing Sieve mail and webhooks."""
+"""Delivery dashboard: incoming LMTP deliveries, outgoing mail and webhooks."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_LEGEND, path_served, quantile, rate
+from queries import PROCESS, PROCESS_LEGEND, path_served, quantile, rate, rpc_latency, zero_if_silent
 
 RECIPIENTS = "facteur_lmtp_recipients_total"
 FAILED_LOOKUPS = 'facteur_answers_total{$where, request=~"domains|recipients|senders|policy", outcome="failed"}'
@@ -11,8 +11,9 @@ NOW = Row(
     (
         Panel(
             "Receiving",
-            "Share of the MTAs' lookups and deliveries without a server error in the last five minutes.",
-            (Query(path_served("receiving")),),
+            "Share of the MTAs' lookups and deliveries without a server error in the last five minutes. 0% also if "
+            "they were steady and have stopped.",
+            (Query(zero_if_silent("receiving", path_served("receiving"))),),
             Look.STAT,
             Unit.SHARE,
             (0.999, 0.986),
@@ -68,12 +69,7 @@ BOTTLENECKS = Row(
         Panel(
             "Storage latency of deliveries",
             "95th percentile of `delivery` RPC duration on each storage node.",
-            (
-                Query(
-                    quantile(0.95, "facteur_rpc_serve_duration_seconds", '$where, service="delivery"', PROCESS),
-                    PROCESS_LEGEND,
-                ),
-            ),
+            (Query(rpc_latency("$where", PROCESS, "delivery"), PROCESS_LEGEND),),
             unit=Unit.SECONDS,
         ),
         Panel(
@@ -99,13 +95,13 @@ BOTTLENECKS = Row(
     ),
 )
 
-SENT_BY_SCRIPTS = Row(
-    "Outgoing Sieve mail",
+OUTGOING = Row(
+    "Outgoing mail",
     (
         Panel(
             "Outgoing recipients by outcome",
-            "Recipients of redirects, auto-replies and bounces. `sent` was accepted by the smarthost, `deferred` is "
-            "retried, and `refused` and `expired` are bounced.",
+            "Recipients of messages from webmail, forwards, auto-replies, team addresses and bounces. `sent` was "
+            "accepted by the smarthost, `deferred` is retried, and `refused` and `expired` are bounced.",
             (Query(rate("facteur_outgoing_recipients_total{$where}", "outcome"), "{{outcome}}"),),
             Look.STACK,
             Unit.PER_SECOND,
@@ -127,11 +123,19 @@ SENT_BY_SCRIPTS = Row(
             runbooks=("ScriptMailWaits",),
         ),
         Panel(
+            "Stalled outgoing mail",
+            "Time for which each storage node's due mail has waited while the smarthost accepted none. Suspended "
+            "accounts and mail over a sending limit do not count.",
+            (Query(f"max by ({PROCESS}) (facteur_outgoing_stalled_seconds{{$where}})", PROCESS_LEGEND),),
+            unit=Unit.SECONDS,
+            limits=(300, 900),
+            runbooks=("OutgoingMailStalled",),
+        ),
+        Panel(
             "Undeliverable bounces",
             "Bounces stored in the account owner's INBOX, because the smarthost rejected them or was unreachable.",
             (Query(rate("facteur_outgoing_returned_total{$where}"), "bounces"),),
             unit=Unit.PER_SECOND,
-            width=12,
             runbooks=("ScriptMailReturned",),
         ),
         Panel(
@@ -139,7 +143,6 @@ SENT_BY_SCRIPTS = Row(
             "Messages delivered unfiltered to INBOX because the recipient's script failed.",
             (Query(rate("facteur_script_failures_total{$where}"), "messages"),),
             unit=Unit.PER_SECOND,
-            width=12,
             runbooks=("ScriptsFail",),
         ),
     ),
@@ -183,6 +186,6 @@ WEBHOOKS = Row(
 DASHBOARD = Dashboard(
     "delivery",
     "Delivery",
-    "Incoming LMTP deliveries, outgoing Sieve mail and webhooks.",
-    (NOW, BOTTLENECKS, SENT_BY_SCRIPTS, WEBHOOKS),
+    "Incoming LMTP deliveries, outgoing mail and webhooks.",
+    (NOW, BOTTLENECKS, OUTGOING, WEBHOOKS),
 )

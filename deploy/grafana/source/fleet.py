@@ -1,5 +1,7 @@
 """Fleet dashboard: service health, and the nodes responsible for any problem."""
 
+from dataclasses import replace
+
 import signs
 from model import Dashboard, Look, Panel, Query, Row, Unit
 from queries import (
@@ -20,6 +22,7 @@ from queries import (
     while_serving,
     with_names,
     with_tasks,
+    zero_if_silent,
 )
 
 ALERTS = (
@@ -44,6 +47,7 @@ ALERTS = (
     "ScrubCorruption",
     "LoginErrorBurn",
     "PathErrorBurn",
+    "PathSilent",
     "CertificateRejected",
     "CommandLatencyBurn",
     "AuthGuessing",
@@ -52,6 +56,7 @@ ALERTS = (
     "DeliveryDeferred",
     "HomeServerAway",
     "OutgoingMailHeld",
+    "OutgoingMailStalled",
     "ScriptMailWaits",
     "ScriptMailReturned",
     "ScriptsFail",
@@ -104,30 +109,36 @@ def alerts() -> str:
     return f"sort_desc(max by ({', '.join(ALERT_HEADINGS)}) ({about}))"
 
 
-def tile(title: str, subject: str, share: str, runbook: str = "PathErrorBurn") -> Panel:
+def tile(title: str, subject: str, query: str, *runbooks: str) -> Panel:
     """Returns the tile of an objective of 99.9%."""
     description = f"Share of {subject} without a server error in five minutes. Grey: none, or no proxy runs."
     return Panel(
         title,
         description,
-        (Query(while_serving(share)),),
+        (Query(query),),
         Look.STAT,
         Unit.SHARE,
         (0.999, 0.986),
         width=4,
         height=3,
-        runbooks=(runbook,),
+        runbooks=runbooks,
     )
+
+
+def path_tile(title: str, subject: str, path: str) -> Panel:
+    """Returns the tile of a path."""
+    panel = tile(title, subject, zero_if_silent(path, while_serving(path_served(path))), "PathErrorBurn", "PathSilent")
+    return replace(panel, description=f"{panel.description} 0% also if the path was busy and has fallen silent.")
 
 
 SERVED = Row(
     "Service health",
     (
-        tile("Receiving", "the MTAs' lookups and deliveries", path_served("receiving")),
-        tile("Sending", "the logins, checks and submissions for sending", path_served("sending")),
-        tile("Logging in", "the logins with valid credentials", logins_served("5m"), "LoginErrorBurn"),
-        tile("Reading", "the IMAP, POP3 and ManageSieve commands", path_served("reading")),
-        tile("JMAP", "the JMAP logins and calls", path_served("jmap")),
+        path_tile("Receiving", "the MTAs' lookups and deliveries", "receiving"),
+        path_tile("Sending", "the logins, checks and submissions for sending", "sending"),
+        tile("Logging in", "the logins with valid credentials", while_serving(logins_served("5m")), "LoginErrorBurn"),
+        path_tile("Reading", "the IMAP, POP3 and ManageSieve commands", "reading"),
+        path_tile("JMAP", "the JMAP logins and calls", "jmap"),
         Panel(
             "Interactive commands within 1 s",
             "Fraction of interactive commands (not FETCH, SEARCH or COPY) that completed within one second, over the "
@@ -147,6 +158,7 @@ SERVED = Row(
             (Query(f"max({live('facteur_groups_without_leader')})"),),
             Look.STAT,
             limits=(0.5, 1),
+            width=6,
             height=3,
             runbooks=("NoLeader",),
         ),
@@ -156,6 +168,7 @@ SERVED = Row(
             (Query(f"sum({live('facteur_groups_quorum_at_risk')}) + max({live('facteur_groups_without_leader')})"),),
             Look.STAT,
             limits=(1, 1000),
+            width=6,
             height=3,
             runbooks=("QuorumAtRisk",),
         ),
@@ -171,8 +184,20 @@ SERVED = Row(
             Look.STAT,
             Unit.SHARE,
             (1, 0.6),
+            width=6,
             height=3,
             runbooks=("NoProxy", "NoStorage", "ProcessesMissing", "TargetAbsent"),
+        ),
+        Panel(
+            "Outgoing mail stalled for",
+            "Longest time for which a storage node's due mail has waited while the smarthost accepted none.",
+            (Query(f"max({live('facteur_outgoing_stalled_seconds')})"),),
+            Look.STAT,
+            Unit.SECONDS,
+            (300, 900),
+            width=6,
+            height=3,
+            runbooks=("OutgoingMailStalled",),
         ),
     ),
 )

@@ -10,7 +10,7 @@ from enum import Enum
 from string import Template
 from typing import Any
 
-from queries import PROCESS_HEADINGS, PROCESS_LEGEND, with_names
+from queries import PROCESS_HEADINGS, PROCESS_LEGEND, with_names, without_predecessors
 
 Json = dict[str, Any]
 
@@ -57,7 +57,7 @@ class Query:
         """Returns the expression with `$cluster` and `$where` expanded, and with the names of processes if needed."""
         needs_names = is_named or PROCESS_LEGEND in self.legend
         expression = with_names(self.expression, "10m") if needs_names else self.expression
-        return Template(expression).safe_substitute(cluster=CLUSTER, where=WHERE)
+        return Template(without_predecessors(expression)).safe_substitute(cluster=CLUSTER, where=WHERE)
 
 
 @dataclass(frozen=True)

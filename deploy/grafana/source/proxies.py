@@ -261,13 +261,20 @@ LIMITS = Row(
         ),
         Panel(
             "Certificates",
-            "Time until each certificate expires. `mail` is client-facing, and `authority` is the CA.",
+            "Time until each certificate expires, and until its renewal is overdue. `mail` is client-facing, and "
+            "`authority` is the CA.",
             (
                 Query(
                     f"min by ({PROCESS}, use) (facteur_certificate_expiry_seconds{{$where}}) - time()",
                     "expires in",
                     Unit.SECONDS,
-                    (30 * 86400, 14 * 86400),
+                ),
+                Query(
+                    f"min by ({PROCESS}, use) (facteur_certificate_expiry_seconds{{$where}}) - time()"
+                    f" - min by ({PROCESS}, use) (instance:facteur_certificate_notice:seconds{{$where}})",
+                    "overdue in",
+                    Unit.SECONDS,
+                    (1, 0),
                 ),
             ),
             Look.TABLE,

@@ -1,5 +1,7 @@
 """Expressions that several dashboards share."""
 
+import re
+
 # Interactive commands, whose cost does not depend on mailbox contents, as CommandLatencyBurn counts them.
 QUICK = "append|close|create|delete|examine|expunge|list|noop|rename|select|status|store|uid expunge|uid store"
 
@@ -32,13 +34,31 @@ def with_tasks(expression: str) -> str:
 
 
 def with_names(expression: str, window: str) -> str:
-    """Adds the label `who`: the name that a process has had within the window, or else the pod or the address."""
-    known = f"last_over_time(facteur_node_info{{$cluster}}[{window}])"
-    names = f"topk by (instance) (1, group by (instance, name) ({known}))"
-    joined = f"({expression}) * on (instance) group_left (name) {names} or ignoring (name) ({expression})"
+    """Replaces the labels of a process with `who`: its name within the window, or else the pod or the address.
+
+    Proxies that share a certificate share their name too, as in the chart, so it is not used for them. A pod that has
+    restarted with another address keeps one series.
+    """
+    known = f"group by ({PROCESS}, name) (last_over_time(facteur_node_info{{$cluster}}[{window}]))"
+    storage = f"last_over_time(facteur_groups_without_leader{{$cluster}}[{window}])"
+    outside = f'last_over_time(facteur_node_info{{$cluster, pod=""}}[{window}])'
+    own = f"{known} and on ({PROCESS}) {storage} or {known} and on (name) count by (name) ({outside}) == 1"
+    names = f"topk by ({PROCESS}) (1, {own})"
+    joined = f"({expression}) * on ({PROCESS}) group_left (name) {names} or ignoring (name) ({expression})"
     for label in ("instance", "pod", "name"):
         joined = copied(joined, label, "who")
-    return joined
+    return f"max without ({PROCESS}, name) ({joined})"
+
+
+def without_predecessors(expression: str) -> str:
+    """Restricts every instant selector of a process's metric to the latest process of each pod.
+
+    A pod that is recreated has a new address, and the last samples of the old one can stay visible for five minutes.
+    """
+    started = f'max by (namespace, {PROCESS}) (last_over_time(facteur_process_start_seconds{{$cluster, pod!=""}}[10m]))'
+    earlier = f"{started} unless topk by (namespace, pod) (1, {started})"
+    selector = r"(?<![\w:])(up|facteur_\w+)\{[^}]*\}(?!\[)"
+    return re.sub(selector, rf"(\g<0> unless on ({PROCESS}) ({earlier}))", expression)
 
 
 def of_running_nodes(expression: str) -> str:
@@ -56,6 +76,22 @@ def while_serving(share: str) -> str:
 def path_served(path: str) -> str:
     """Returns the share of a path's answers in the last five minutes that were no server errors."""
     return f'1 - max(path:facteur_answers_failed:ratio5m{{$cluster, path="{path}"}})'
+
+
+def zero_if_silent(path: str, share: str) -> str:
+    """Returns a path's share, or 0 if it was busy and has fallen silent."""
+    return f'0 * max(path:facteur_answers:silent{{$cluster, path="{path}"}}) or ({share})'
+
+
+def rpc_latency(selector: str, labels: str, service: str = ".+") -> str:
+    """Returns the 95th percentile of the RPCs served for the matching services, by labels.
+
+    A ServiceMonitor sets `service` to the Kubernetes Service, and renames the metric's label to `exported_service`.
+    """
+    rates = "rate(facteur_rpc_serve_duration_seconds_bucket{%s}[$__rate_interval])"
+    own = rates % f'{selector}, service=~"{service}", exported_service=""'
+    renamed = copied(rates % f'{selector}, exported_service=~"{service}"', "exported_service", "service")
+    return f"histogram_quantile(0.95, sum by ({labels}, le) ({own} or {renamed}))"
 
 
 def share_running() -> str:

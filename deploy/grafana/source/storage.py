@@ -1,7 +1,7 @@
 """Storage dashboard: Raft leadership, replication, disks, backups and offloading."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate, waits, with_tasks
+from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate, rpc_latency, waits, with_tasks
 
 
 def each(metric: str, labels: str = "") -> Query:
@@ -197,7 +197,7 @@ SPEED = Row(
         Panel(
             "RPC latency",
             "95th percentile by service.",
-            (Query(quantile(0.95, "facteur_rpc_serve_duration_seconds", "$where", "service"), "{{service}}"),),
+            (Query(rpc_latency("$where", "service"), "{{service}}"),),
             unit=Unit.SECONDS,
         ),
         Panel(
@@ -257,7 +257,11 @@ READS = Row(
             "Background work that yields the disk",
             "The share of the time for which each kind of work pauses, on the node where that is largest. It pauses "
             "while users' reads or writes are slow, and then takes at least four times as long.",
-            (Query("max by (work) (rate(facteur_disk_yield_time_seconds_total{$where}[$__rate_interval]))", "{{work}}"),),
+            (
+                Query(
+                    "max by (work) (rate(facteur_disk_yield_time_seconds_total{$where}[$__rate_interval]))", "{{work}}"
+                ),
+            ),
             unit=Unit.SHARE,
             width=24,
         ),

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from . import dashboards
@@ -132,10 +133,20 @@ def stand_in(place: Path, inside: tuple[str, ...]) -> Iterator[str]:
 
 
 def certificate_for_days(certificate: Path, days: int) -> Path:
-    """Creates a certificate for the demo's proxies that expires soon."""
+    """Creates a certificate for the demo's proxies that has these days left of 90."""
     names = "subjectAltName=IP:127.0.0.21,IP:127.0.0.22"
     key = certificate.with_suffix(".key")
     kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
     subject = ("-subj", "/CN=mail", "-addext", names)
-    run("openssl", "req", "-x509", *kind, "-days", str(days), *subject, "-keyout", key, "-out", certificate)
+    request, index, settings = (certificate.with_suffix(suffix) for suffix in (".csr", ".index", ".cnf"))
+    run("openssl", "req", "-new", *kind, *subject, "-keyout", key, "-out", request)
+    # Before OpenSSL 3.4, only `ca` can backdate a certificate.
+    index.touch()
+    settings.write_text(
+        f"[ca]\ndefault_ca=own\n[own]\ndatabase={index}\nnew_certs_dir={certificate.parent}\nrand_serial=yes\n"
+        "default_md=sha256\ncopy_extensions=copy\npolicy=names\n[names]\ncommonName=supplied\n"
+    )
+    start = f"{datetime.now(UTC) - timedelta(days=90 - days):%y%m%d%H%M%SZ}"
+    signing = ("-batch", "-notext", "-selfsign", "-startdate", start, "-days", str(days))
+    run("openssl", "ca", *signing, "-config", settings, "-keyfile", key, "-in", request, "-out", certificate)
     return certificate
