@@ -11,4 +11,5 @@ mod environment;
 mod full_disk;
 mod missing_files;
 mod power;
+mod slow_clients;
 mod slow_reads;

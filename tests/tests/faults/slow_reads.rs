@@ -161,13 +161,14 @@ fn refill_yields_to_a_reader_and_still_ends() {
     });
     cluster.settle();
     cluster.nodes[2].stop();
-    wait::until("the first node to lead", || {
-        let transfer = cluster.nodes[0].administer(&["group", "transfer-leader", "1", "--to", "node-1"], "");
+    // The third node fills its replica of the first group from the second node.
+    wait::until("the second node to lead", || {
+        let transfer = cluster.nodes[0].administer(&["group", "transfer-leader", "1", "--to", "node-2"], "");
         transfer.status.success().then_some(())
     });
     add_large_messages(cluster.access());
-    faults.set_reads(0, Reads::Slow);
-    let [source, _, target] = &mut cluster.nodes[..] else {
+    faults.set_reads(1, Reads::Slow);
+    let [_, source, target] = &mut cluster.nodes[..] else {
         panic!("three nodes");
     };
     let stored = |node: &Server| watch::metric(node, "facteur_blob_size_bytes").expect("a metric");

@@ -52,6 +52,8 @@ pub enum QueueCommand {
     /// Retry deferred messages now
     Retry(QueuedArguments),
     /// Remove messages from the queue; a message that the account has no copy of is stored in the account instead
+    ///
+    /// A user whose own message is removed gets a report. Without an account, scheduled mail that is not due stays.
     Remove {
         #[command(flatten)]
         queued: QueuedArguments,
@@ -229,8 +231,13 @@ fn confirm_removal(
         return consent.obtain(console.prompt, &loss, Answer::Given(&number));
     }
     let domain = queued.domain.as_ref().map(|domain| format!(" to {domain}"));
+    let exception = if queued.account.is_none() {
+        ", except scheduled mail that is not due,"
+    } else {
+        ""
+    };
     let loss = format!(
-        "All queued mail{owner}{} will be removed and never sent.",
+        "All queued mail{owner}{}{exception} will be removed and never sent.",
         domain.unwrap_or_default()
     );
     consent.obtain(console.prompt, &loss, Answer::Open("yes"))
@@ -245,8 +252,9 @@ async fn change(
 ) -> Result<(), CliError> {
     let found = find(queued, service).await?;
     let scheduled = AtomicUsize::new(0);
+    let spares_scheduled = matches!(change, Change::Retry) || queued.account.is_none();
     let found = found.filter(|queued| {
-        let stays = matches!((change, queued), (Change::Retry, Ok(queued)) if queued.is_scheduled);
+        let stays = spares_scheduled && queued.as_ref().is_ok_and(|queued| queued.is_scheduled);
         scheduled.fetch_add(usize::from(stays), Ordering::Relaxed);
         std::future::ready(!stays)
     });
@@ -261,9 +269,15 @@ async fn change(
     }
     let scheduled = scheduled.load(Ordering::Relaxed);
     if scheduled > 0 {
+        let reason = match change {
+            Change::Retry => "scheduled mail is never sent early",
+            Change::Remove(_) => {
+                "scheduled mail that is not due stays. To remove it, run `facteur queue remove ACCOUNT` for each account in `facteur queue list`"
+            }
+        };
         writeln!(
             console.errors,
-            "Skipped {}: scheduled mail is never sent early.",
+            "Skipped {}: {reason}.",
             counted(scheduled, "message")
         )?;
     } else if count == 0 && queued.number.is_some() {

@@ -86,6 +86,12 @@ impl Links {
         })
     }
 
+    /// Returns the round-trip time to a node, if it responds.
+    #[must_use]
+    pub fn distance(&self, node: &str) -> Option<Duration> {
+        self.0.lock().get(node).map(|known| known.link.distance)
+    }
+
     /// Returns the nodes that respond, and whether each does so only through another one.
     #[must_use]
     pub fn states(&self) -> Vec<(String, bool)> {

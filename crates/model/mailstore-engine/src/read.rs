@@ -69,7 +69,7 @@ pub use offload::{
 };
 pub use outgoing::{
     ScheduledMail, has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after,
-    outgoing_count, outgoing_queue, scheduled_mail,
+    outgoing_count, outgoing_queue, released_queue, scheduled_mail,
 };
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub(crate) use removals::single_removals;

@@ -310,6 +310,17 @@ pub struct QueueRemoval {
     pub discard: bool,
 }
 
+impl Outgoing {
+    /// Returns whether it is scheduled mail that has not begun to leave.
+    #[must_use]
+    pub fn awaits_release(&self) -> bool {
+        self.attempts == 0 && self.mail.hold_until().is_some()
+    }
+}
+
+/// The reason in the record of a submission that securing its account has ended.
+pub const ENDED_BY_SECURING: &str = "the account was secured";
+
 /// A summary of an account's outgoing queue.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OutgoingQueue {

@@ -369,7 +369,7 @@ async fn logout(connection: &mut Connection, tag: &Tag) -> CommandResult {
     };
     connection.write_status(bye);
     connection.write_status(Completion::ok("Goodbye").status(Some(tag)));
-    connection.client.transport.flush().await?;
+    connection.client.transport.deliver().await?;
     Err(Disconnect::LoggedOut.into())
 }
 

@@ -81,6 +81,14 @@ impl Connection {
         self.transport.checkpoint().await
     }
 
+    /// Waits until the client has been sent all earlier replies.
+    ///
+    /// # Errors
+    /// If the client has gone, or does not read.
+    pub async fn deliver(&mut self) -> io::Result<()> {
+        self.transport.deliver().await
+    }
+
     /// Returns whether STARTTLS is available.
     #[must_use]
     pub fn offers_tls(&self) -> bool {

@@ -141,7 +141,10 @@ impl<S: Session> SessionIo<S> {
             Next::Login { mechanism, initial } => self.log_in(mechanism, initial).await.map(Some),
             Next::Password { user, password } => self.log_in_as(&user, password.expose()).await.map(Some),
             Next::Logout => self.log_out().map(Some),
-            Next::Quit => Err(Failure::Disconnect(self.quit().await)),
+            Next::Quit => {
+                self.connection.deliver().await?;
+                Err(Failure::Disconnect(self.quit().await))
+            }
         }
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct DeflateStream {
     last: u32,
     /// The inflater filled the whole buffer last time, so it may hold more without new input.
     more: bool,
+    /// The inflater has yielded nothing without input. It can stop short of filling a buffer, at the end of its window.
+    is_drained: bool,
     /// Dropped while idle, because its tables are a session's largest allocation. A flush ends on a byte boundary, so a
     /// new compressor with no history can continue the stream.
     deflate: Option<Box<Compress>>,
@@ -52,6 +54,7 @@ impl DeflateStream {
             consumed: 0,
             last: u32::MAX,
             more: false,
+            is_drained: true,
             deflate: None,
             pending: Vec::new(),
             sent: 0,
@@ -64,7 +67,7 @@ impl DeflateStream {
     /// is uncompressed.
     fn inflate_into(&mut self, buffer: &mut ReadBuf<'_>) -> io::Result<Option<usize>> {
         let input = self.received.get(self.consumed..).unwrap_or_default();
-        if input.is_empty() && !self.more {
+        if input.is_empty() && self.is_drained {
             return Ok(None);
         }
         // Drain the inflater's pending output before feeding it more input.
@@ -87,6 +90,7 @@ impl DeflateStream {
         self.last = inflated.iter().copied().fold(self.last, shift_in);
         self.consumed += read;
         self.more = written == capacity && capacity > 0;
+        self.is_drained = input.is_empty() && written == 0;
         buffer.advance(written);
         match (status, written) {
             (Status::StreamEnd, 0) => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -145,7 +149,7 @@ impl AsyncRead for DeflateStream {
             if stream.inflate_into(buffer)?.is_some() {
                 return Poll::Ready(Ok(()));
             }
-            if stream.consumed < stream.received.len() {
+            if stream.consumed < stream.received.len() || !stream.is_drained {
                 continue;
             }
             stream.received = Vec::new();
@@ -203,6 +207,10 @@ impl ByteStream for DeflateStream {
 
     fn reset_when_dropped(&self) {
         self.inner.reset_when_dropped();
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.inner.has_unsent()
     }
 
     fn is_reset(&self) -> bool {
@@ -268,6 +276,30 @@ mod tests {
                 .decompress_vec(&packet, &mut inflated, FlushDecompress::Sync)
                 .unwrap();
             assert!(inflated == text[..length], "{} of {length} bytes", inflated.len());
+        }
+    }
+
+    /// Case 312.
+    #[tokio::test(start_paused = true)]
+    async fn command_that_ends_just_past_the_window_is_not_withheld() {
+        for length in (32 * 1024 - 4..32 * 1024 + 300).step_by(3) {
+            for flush in [FlushCompress::Partial, FlushCompress::Sync] {
+                let mut packet = Vec::with_capacity(STEP_BYTES);
+                Compress::new(Compression::best(), false)
+                    .compress_vec(&vec![b'x'; length], &mut packet, flush)
+                    .unwrap();
+                let (_client, server) = tokio::io::duplex(1);
+                let mut stream = DeflateStream::new(Box::new(server), packet);
+                let (mut left, mut buffer) = (length, [0; 5000]);
+                while left > 0 {
+                    let read =
+                        tokio::time::timeout(std::time::Duration::from_secs(1), stream.read(&mut buffer))
+                            .await;
+                    left -= read
+                        .unwrap_or_else(|_| panic!("{left} of {length} withheld"))
+                        .unwrap();
+                }
+            }
         }
     }
 

@@ -168,6 +168,10 @@ impl ByteStream for PrefacedStream {
         self.stream.reset_when_dropped();
     }
 
+    fn has_unsent(&self) -> bool {
+        self.stream.has_unsent()
+    }
+
     fn is_reset(&self) -> bool {
         self.stream.is_reset()
     }

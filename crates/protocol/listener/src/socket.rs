@@ -12,6 +12,21 @@ use crate::stream::ByteStream;
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 256 * 1024;
 
+/// With a limit of one unsent byte, a socket is writable only if it has sent everything.
+#[cfg(target_os = "linux")]
+pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    let socket = socket2::SockRef::from(stream);
+    socket.set_tcp_notsent_lowat(1)?;
+    let ready = poll(
+        &mut [PollFd::new(stream, PollFlags::OUT)],
+        Some(&Timespec::default()),
+    );
+    socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+    Ok(ready? == 0)
+}
+
 /// A bound socket that accepts connections from clients or MTAs.
 #[derive(Debug)]
 pub enum Listener {

@@ -15,6 +15,11 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {
     /// accepted by its kernel. Unsent output is lost.
     fn reset_when_dropped(&self) {}
 
+    /// Returns whether flushed output still waits in the kernel, because the peer has no room for it.
+    fn has_unsent(&self) -> bool {
+        false
+    }
+
     /// Returns whether the peer has reset the connection. One that has only closed its sending side still expects responses.
     fn is_reset(&self) -> bool {
         false
@@ -47,6 +52,13 @@ impl ByteStream for tokio::net::TcpStream {
         }
     }
 
+    #[cfg(target_os = "linux")]
+    fn has_unsent(&self) -> bool {
+        crate::socket::has_unsent(self)
+            .inspect_err(|error| tracing::debug!(%error, "failed to check a socket for unsent output"))
+            .unwrap_or(false)
+    }
+
     fn is_reset(&self) -> bool {
         self.peer_addr().is_err()
     }
@@ -65,6 +77,10 @@ impl<S: ByteStream> ByteStream for tls::TlsStream<S> {
         self.transport().reset_when_dropped();
     }
 
+    fn has_unsent(&self) -> bool {
+        self.transport().has_unsent()
+    }
+
     fn is_reset(&self) -> bool {
         self.transport().is_reset()
     }
@@ -81,6 +97,10 @@ impl ByteStream for Box<dyn ByteStream> {
 
     fn reset_when_dropped(&self) {
         (**self).reset_when_dropped();
+    }
+
+    fn has_unsent(&self) -> bool {
+        (**self).has_unsent()
     }
 
     fn is_reset(&self) -> bool {

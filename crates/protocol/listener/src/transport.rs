@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, BytesMut};
 use tls::MailServer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use zeroize::Zeroize;
 
 use crate::deflate::DeflateStream;
@@ -36,6 +36,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const STALL: Duration = Duration::from_secs(10);
 /// Interval at which slow work checks that its client is still there.
 const RESET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which a connection checks whether the kernel has sent its output.
+const UNSENT_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A connection's stream with its input and output buffers.
 pub struct Transport {
@@ -268,6 +270,28 @@ impl Transport {
             }
         }
         Ok(())
+    }
+
+    /// Flushes, and waits until the kernel has sent everything too. Called before a deletion or the end of a session, which must
+    /// not overtake the responses that a slow client is still receiving.
+    pub async fn deliver(&mut self) -> io::Result<()> {
+        self.flush().await?;
+        let stream = &self.stream;
+        let sent = async {
+            while stream.has_unsent() {
+                sleep(UNSENT_CHECK_INTERVAL).await;
+                if stream.is_reset() {
+                    return Err(io::ErrorKind::ConnectionReset.into());
+                }
+            }
+            Ok(())
+        };
+        timed(
+            self.write_max,
+            self.held.as_ref(),
+            awaiting_client(&mut self.waited, pin!(sent)),
+        )
+        .await
     }
 
     /// Releases the memory of empty buffers before waiting.

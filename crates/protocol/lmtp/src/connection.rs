@@ -4,6 +4,7 @@ mod channel;
 mod commit;
 mod driver;
 mod incoming;
+mod lookups;
 
 pub(crate) use channel::{Channel, OUTPUT_BYTES_MAX};
 pub(crate) use driver::Driver;

@@ -146,7 +146,10 @@ impl Session for ManageSieve {
                 Reply::ok("Capability completed")
             }
             Command::CheckScript(script) => self.check_script(&script).await?,
-            Command::DeleteScript(name) => self.delete_script(&name).await?,
+            Command::DeleteScript(name) => {
+                connection.deliver().await?;
+                self.delete_script(&name).await?
+            }
             Command::GetScript(name) => self.get_script(&name, connection).await?,
             Command::HaveSpace { name, size } => self.have_space(&name, size).await?,
             Command::ListScripts => self.list_scripts(connection).await?,

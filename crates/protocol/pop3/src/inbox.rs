@@ -14,6 +14,7 @@ use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
 use mailstore::name::MailboxName;
 use mailstore::ports::{BoxStream, Caller, Mail};
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket, MailboxRef, MessageParts};
+use mailstore::small_read::{BYTES_MAX, FoundMessages, SmallRead, WantedMessages};
 use mailstore::{MailboxId, ModSeq, Rejection, Reply, StoreError, Uid, UidSet};
 
 use crate::maildrop::{Maildrop, Message};
@@ -67,13 +68,52 @@ impl Inbox {
         Ok(maildrop)
     }
 
-    /// Starts reading a message. The leader resolves it, and any replica may serve its content.
+    /// Starts reading a message. The leader resolves it and returns it if it is small. Otherwise any replica may serve it.
     pub(crate) async fn read(&self, mailbox: MailboxId, uid: Uid) -> Result<Content, StoreError> {
+        let found = self.find(mailbox, uid).await?;
+        let length = found.batch.first().ok_or(Rejection::NoSuchMessage)?.record.size;
+        let is_whole = found
+            .content
+            .last()
+            .is_some_and(|chunk| chunk.last && !chunk.missing);
+        let chunks = found.content.into_iter().map(Ok);
+        Ok(Content {
+            inbox: self.clone(),
+            mailbox,
+            ticket: ContentTicket::of(&found.batch),
+            rest: Some(ContentRange {
+                uid,
+                offset: 0,
+                length,
+            }),
+            stream: is_whole.then(|| futures::stream::iter(chunks).boxed()),
+            caller: self.session.caller(),
+        })
+    }
+
+    async fn find(&self, mailbox: MailboxId, uid: Uid) -> Result<FoundMessages, StoreError> {
         let mail = &self.mail;
         let parts = MessageParts {
             ticket: true,
             ..MessageParts::default()
         };
+        let read = &SmallRead {
+            mailbox: MailboxRef::Id(mailbox),
+            since: ModSeq::MAX,
+            messages: WantedMessages {
+                uids: UidSet::range(uid, uid),
+                parts,
+                offset: 0,
+                length: u32::MAX,
+                content_bytes_max: BYTES_MAX,
+            },
+        };
+        let small = self.session.call("small_read", |caller| async move {
+            mail.small_read(&caller, read).await
+        });
+        if let Some(small) = small.await?.filter(|small| small.messages.answered.contains(uid)) {
+            return Ok(small.messages);
+        }
         let result = self.session.call("messages", |caller| async move {
             mail.messages(&caller, mailbox, UidSet::range(uid, uid), parts)
                 .await
@@ -81,20 +121,10 @@ impl Inbox {
         let batch = traced_stream("messages", result.await?)
             .next()
             .await
-            .transpose()?
-            .unwrap_or_default();
-        let message = batch.first().ok_or(Rejection::NoSuchMessage)?;
-        Ok(Content {
-            inbox: self.clone(),
-            mailbox,
-            ticket: ContentTicket::of(&batch),
-            rest: Some(ContentRange {
-                uid,
-                offset: 0,
-                length: message.record.size,
-            }),
-            stream: None,
-            caller: self.session.caller(),
+            .transpose()?;
+        Ok(FoundMessages {
+            batch: batch.unwrap_or_default(),
+            ..FoundMessages::default()
         })
     }
 

@@ -5,8 +5,11 @@ use settings::Settings;
 
 /// Returns the ManageSieve options for a process with this name.
 pub fn managesieve(settings: &Settings, name: &str) -> ManageSieveOptions {
+    let mut service = super::line_protocol::service(settings, name);
+    // SnappyMail chooses SCRAM if it is offered, and then fails to use it.
+    service.logins.announce_scram &= settings.is_set("imap.announce_scram");
     ManageSieveOptions {
-        service: super::line_protocol::service(settings, name),
+        service,
         scripts: super::sieve::language(settings),
         redirects_max: usize::try_from(settings.sieve.redirects_max).unwrap_or(usize::MAX),
         unauthenticate: settings.imap.unauthenticate,
@@ -45,6 +48,7 @@ mod tests {
             (&*options.service.logins.name, options.redirects_max),
             ("node-1", 2)
         );
+        assert!(!options.service.logins.announce_scram);
         assert!(!options.scripts.extensions.has(Extension::Regex) && !options.unauthenticate);
         assert_eq!(options.service.timeouts.inactivity_max, Duration::from_secs(3600));
         assert_eq!(options.service.connections.per_account_and_peer_max, 3);

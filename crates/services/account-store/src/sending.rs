@@ -127,13 +127,32 @@ impl AccountStore {
         if fits {
             return Ok(None);
         }
+        self.report_sending_limit(account).await;
+        Ok(Some(SendRefusal::Budget))
+    }
+
+    /// Returns how long it takes until the account's budget has room for these recipients. Zero if it never will.
+    pub async fn sending_pause(&self, account: AccountId, recipients: usize) -> Result<Duration, StoreError> {
+        let (capacity, recipients) = (self.sending_limit(account).await?, recipients as u64);
+        if capacity == 0 || recipients > capacity {
+            return Ok(Duration::ZERO);
+        }
+        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
+        Ok(self
+            .budgets()
+            .buckets
+            .lock()
+            .wait(key, Cost::of(recipients, capacity, HOUR), now))
+    }
+
+    /// Counts that the account has used up its budget, and records that in its history unless it was done recently.
+    pub async fn report_sending_limit(&self, account: AccountId) {
         let report = Command::Account(AccountCommand::Support(SupportCommand::ReportSendingLimit));
         if self.report_limit(account, AccountLimit::SentRecipients)
             && let Err(error) = self.propose_for(Subject::Account(account), None, report).await
         {
             tracing::debug!(%account, %error, "failed to record that the sending budget is used up");
         }
-        Ok(Some(SendRefusal::Budget))
     }
 
     /// Refills the sending budget of an account.

@@ -14,6 +14,7 @@ mod held;
 mod original;
 mod report;
 mod scheduled;
+mod secured;
 mod send;
 mod size_limit;
 mod stall;
@@ -93,6 +94,8 @@ pub struct Outbox {
     copy_check: Box<dyn CopyCheck>,
     /// When this node last held an entry that another cluster may send.
     last_held: Mutex<Option<Timestamp>>,
+    /// The accounts whose scheduled mail waits for the sending limit.
+    limited: Mutex<BTreeSet<AccountId>>,
     /// The queues with mail for the smarthost.
     schedule: Schedule,
     /// The queues with copies for targets that may be local.
@@ -134,6 +137,7 @@ impl Outbox {
             notifier,
             copy_check,
             last_held: Mutex::default(),
+            limited: Mutex::default(),
             schedule: Schedule::default(),
             local_schedule: Schedule::default(),
             sending: Mutex::default(),
@@ -348,7 +352,12 @@ impl Outbox {
             .store
             .query_group(queue.group, Subject::Account(queue.account), query);
         match found.await {
-            Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => Ok(None),
+            Ok(None) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => {
+                if route == Route::Smarthost {
+                    self.limited.lock().remove(&queue.account);
+                }
+                Ok(None)
+            }
             Ok(Some(mut found)) => {
                 let now = self.store.steady_now();
                 if found.next.due
@@ -359,9 +368,14 @@ impl Outbox {
                     found.next.due = found.next.mail.earliest(now);
                 }
                 self.discount_hold(&mut found.next);
-                Ok(Some(found))
+                match route {
+                    Route::Smarthost => Box::pin(self.pass_over_waiting(queue.account, found))
+                        .await
+                        .map(Some),
+                    Route::Local => Ok(Some(found)),
+                }
             }
-            found => found,
+            Err(error) => Err(error),
         }
     }
 

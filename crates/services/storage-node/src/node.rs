@@ -220,10 +220,10 @@ impl Node {
         self.delivery.outbox.measure(meter);
     }
 
-    /// Returns the number of outgoing messages that wait in the groups that this node leads.
+    /// Returns the number of outgoing messages that wait in the groups that this node leads, and the age of the oldest.
     #[must_use]
-    pub fn queued_mail(&self) -> u64 {
-        self.delivery.outbox.outgoing_waiting().0
+    pub fn outgoing_waiting(&self) -> (u64, Duration) {
+        self.delivery.outbox.outgoing_waiting()
     }
 
     /// Returns the keys with which the cluster signs tokens and tickets.

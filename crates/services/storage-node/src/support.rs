@@ -46,16 +46,15 @@ impl NodeSupport for Node {
         if let Some(notice) = notice
             && let Err(error) = self.delivery.access_notices.store(account, id, notice).await
         {
-            tracing::warn!(%account, %error, "failed to tell an owner of a new app password or forward");
-            // The change is made. The router repeats the request, which then only stores the notice.
-            if error.kind() == ErrorKind::Transient && error != StoreError::NoSpace {
-                return Err(StoreError::OutcomeUnknown);
-            }
+            repeat_for_notice(account, &error)?;
         }
         let Reply::Secured(ended) = reply else {
             return Ok(reply);
         };
         self.delivery.outbox.remove_remainder(account).await?;
+        if let Err(error) = self.delivery.outbox.report_secured(account).await {
+            repeat_for_notice(account, &error)?;
+        }
         self.with_targets(account, ended).await.map(Reply::Secured)
     }
 
@@ -187,5 +186,14 @@ impl Node {
                 "unexpected reply to a restore of deleted mail: {other:?}"
             ))),
         }
+    }
+}
+
+/// Handles the failure to tell an owner of a change that is made. The router repeats the request, which then only stores the notice.
+fn repeat_for_notice(account: AccountId, error: &StoreError) -> Result<(), StoreError> {
+    tracing::warn!(%account, %error, "failed to tell an owner of a change to their account");
+    match error.kind() == ErrorKind::Transient && *error != StoreError::NoSpace {
+        true => Err(StoreError::OutcomeUnknown),
+        false => Ok(()),
     }
 }

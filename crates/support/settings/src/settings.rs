@@ -55,7 +55,7 @@ pub struct Settings {
     pub lmtp: Lmtp,
     /// Sieve.
     pub sieve: Sieve,
-    /// Outgoing mail from Sieve scripts.
+    /// Outgoing mail: redirects, forwards, vacation replies and what users send by JMAP.
     pub submission: Submission,
     /// rspamd.
     pub rspamd: Rspamd,

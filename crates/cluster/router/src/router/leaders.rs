@@ -1,5 +1,8 @@
 //! Tracks each group's leader, and orders the nodes to try.
 
+use std::cmp::Reverse;
+use std::time::Duration;
+
 use mailstore::{GroupId, StoreError};
 
 use super::Router;
@@ -21,8 +24,8 @@ impl Router {
         names
     }
 
-    /// Returns the group's nodes for reads that any replica can serve, nearest last. Nodes that are not near are
-    /// rotated randomly to spread the load.
+    /// Returns the group's nodes for reads that any replica can serve, nearest last. Remote nodes at a similar
+    /// distance are rotated randomly to spread the load.
     pub(crate) fn nearest_last(&self, group: GroupId) -> Vec<String> {
         let mut names = self.candidates(group);
         let near = &self.inner.near;
@@ -32,8 +35,9 @@ impl Router {
             (self.inner.random)(&mut chance);
             let rotation = usize::from(chance[0]) % far.len();
             far.rotate_left(rotation);
+            sort_by_distance(&mut far, |name| self.inner.links.distance(name));
         }
-        names.sort_by_key(|name| std::cmp::Reverse(near.iter().position(|near| near == name)));
+        names.sort_by_key(|name| Reverse(near.iter().position(|near| near == name)));
         far.append(&mut names);
         far
     }
@@ -70,6 +74,32 @@ impl Router {
         let mut leaders = self.inner.leaders.lock();
         if leaders.get(&group).is_some_and(|leader| leader == name) {
             leaders.remove(&group);
+        }
+    }
+}
+
+/// Puts the nearest nodes last. Those within twice the shortest round trip keep their order, and those without one come first.
+fn sort_by_distance(names: &mut [String], distance: impl Fn(&str) -> Option<Duration>) {
+    let shortest = names.iter().filter_map(|name| distance(name)).min();
+    let similar = 2 * shortest.unwrap_or_default();
+    names.sort_by_cached_key(|name| Reverse(distance(name).map_or(Duration::MAX, |own| own.max(similar))));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Case 315.
+    #[test]
+    fn nearest_replica_is_asked_first_and_neighbours_share_the_load() {
+        for (micros, sorted) in [
+            (["150", "900", "40000"], ["40000", "900", "150"]),
+            (["150", "200", "down"], ["down", "150", "200"]),
+            (["200", "150", "900"], ["900", "200", "150"]),
+        ] {
+            let mut names = micros.map(str::to_owned);
+            sort_by_distance(&mut names, |name| name.parse().ok().map(Duration::from_micros));
+            assert_eq!(names, sorted);
         }
     }
 }

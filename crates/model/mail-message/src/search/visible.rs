@@ -1,7 +1,9 @@
 //! Substring search in what a reader sees (RFC 8621 §4.4.1): the shown fields, file names and text without markup.
 //!
-//! It ignores case, accents and the kind of white space, dash or quotation mark, as the words of a [fuzzy](super::fuzzy) search do. Each word of a search
-//! string is therefore part of some word of a matching message.
+//! It ignores case, accents, strokes, ligatures and the kind of white space, dash or quotation mark, as the words of a [fuzzy](super::fuzzy) search do. Each word of a search
+//! string is therefore part of some [plain] word of a matching message.
+
+use std::borrow::Cow;
 
 use super::header::{fields_text, shown_text};
 use crate::text::casemap;
@@ -17,9 +19,34 @@ pub fn fold_into(text: &str, out: &mut String) {
             '“' | '”' | '„' | '«' | '»' => out.push('"'),
             '\u{2010}'..='\u{2015}' | '\u{2212}' => out.push('-'),
             space if space.is_whitespace() => out.extend((!out.ends_with(' ')).then_some(' ')),
-            other => out.push(other),
+            other => push_plain(other, out),
         }
     }
+}
+
+/// Appends a capital as it is typed on a keyboard that lacks it. Unicode has no decomposition for these.
+fn push_plain(letter: char, out: &mut String) {
+    out.push_str(match letter {
+        'Æ' => "AE",
+        'Đ' | 'Ð' => "D",
+        'Ħ' => "H",
+        'Ł' => "L",
+        'Ø' => "O",
+        'Œ' => "OE",
+        'Ŧ' => "T",
+        'Þ' => "TH",
+        other => return out.push(other),
+    });
+}
+
+/// Returns the searchable form of a word of the index, which keeps strokes and ligatures.
+pub fn plain(word: &str) -> Cow<'_, str> {
+    if word.is_ascii() {
+        return word.into();
+    }
+    let mut plain = String::with_capacity(word.len());
+    word.chars().for_each(|letter| push_plain(letter, &mut plain));
+    plain.into()
 }
 
 /// Returns the searchable form of a text.

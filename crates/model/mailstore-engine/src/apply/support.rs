@@ -13,7 +13,7 @@ use mailstore::error::Rejection;
 use mailstore::limits::APPEND_MESSAGES_MAX;
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::name::MailboxName;
-use mailstore::outgoing::REQUEUED_RETENTION;
+use mailstore::outgoing::{ENDED_BY_SECURING, REQUEUED_RETENTION};
 use mailstore::reply::Reply;
 use mailstore::script::TrackingRecord;
 use mailstore::support::{SubmissionStage, SupportCommand};
@@ -112,7 +112,7 @@ fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
         } else {
             SubmissionStage::Final
         };
-        submissions::dropped(work, &queued.mail, stage, "the account was secured")?;
+        submissions::dropped(work, &queued.mail, stage, ENDED_BY_SECURING)?;
         if let Some(copy) = &fallback.copy
             && !read::is_tracked(rows, copy.key, now)?
             && keys.insert(copy.key)

@@ -89,6 +89,28 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
     }))
 }
 
+/// Like [`outgoing_queue`] for the smarthost, as if the scheduled mail that has had no attempt were not there.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, ReadError> {
+    let (mut found, waiting) = (None::<OutgoingQueue>, outgoing_count(rows)?);
+    scan(rows, &key::all_outgoing_due(Route::Smarthost), &mut |key, _| {
+        let row = rows.get(&key::outgoing(key::outgoing_due_in(key)?))?;
+        let next = entry(rows, &row.ok_or(DecodeError::Missing("outgoing queue entry"))?)?;
+        if !next.awaits_release() {
+            let oldest = next.mail.earliest(next.created);
+            found = Some(OutgoingQueue {
+                next,
+                waiting,
+                oldest,
+            });
+        }
+        Ok(found.is_none())
+    })?;
+    Ok(found)
+}
+
 /// The queued mail that a user has scheduled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ScheduledMail {

@@ -9,6 +9,7 @@ use crate::connection::Connection;
 
 /// Silently expunges messages with `\Deleted` and deselects the mailbox.
 pub(super) async fn close(connection: &mut Connection) -> CommandResult {
+    connection.client.transport.deliver().await?;
     let selected = connection.selected()?;
     if selected.may(Rights::EXPUNGE) {
         let command = MessageCommand::Expunge {

@@ -18,6 +18,7 @@ pub(super) async fn delete(connection: &mut Connection, mailbox: &MailboxName) -
     let command = MailboxCommand::Delete {
         name: location.name.clone(),
     };
+    connection.client.transport.deliver().await?;
     location.store.change_mailboxes(command).await?;
     connection.record_own_names([OwnName::Deleted(convert::mailbox_name(
         mailbox,

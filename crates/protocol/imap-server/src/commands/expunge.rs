@@ -24,6 +24,7 @@ pub(super) async fn expunge(connection: &mut Connection, set: Option<&MessageSet
         *uids = uids.intersection(&deleted(connection).await?);
         cut = limit::cut(connection, uids);
     }
+    connection.client.transport.deliver().await?;
     let command = MessageCommand::Expunge { mailbox, uids };
     let store = connection.store()?;
     let expunged = connection

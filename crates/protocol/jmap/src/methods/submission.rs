@@ -173,7 +173,7 @@ async fn send(
     )?;
     let user = call.user;
     let mut envelope = property::<Option<Envelope>>(&record, "envelope")?;
-    let now = user.service.parts.environment.now();
+    let now = user.service.parts.environment.steady_now();
     let parameters = envelope
         .as_mut()
         .and_then(|envelope| envelope.mail_from.parameters.as_mut());

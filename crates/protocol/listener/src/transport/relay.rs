@@ -91,20 +91,22 @@ impl Transport {
         let client = &mut self.stream;
         let traffic = &mut self.traffic;
         let mut deadline = pin!(sleep(idle_max));
-        let mut has_closed = false;
+        let (mut has_closed, mut awaited_server) = (false, false);
         poll_fn(|cx| -> Poll<io::Result<()>> {
-            if !has_closed
-                && up.poll(cx, client, &mut server)?.is_ready()
-                && Pin::new(&mut server).poll_shutdown(cx).is_ready()
-            {
-                // The client may still be waiting for the response to its last command.
-                has_closed = true;
-                deadline.as_mut().reset(Instant::now() + HALF_CLOSE_TIMEOUT);
-            }
+            // A server that has ended the session refuses further input, but its last responses are still owed.
+            has_closed = has_closed
+                || (up.poll(cx, client, &mut server).is_ready()
+                    && Pin::new(&mut server).poll_shutdown(cx).is_ready());
             let downstream = down.poll(cx, &mut server, client)?;
             let (received, sent) = (std::mem::take(&mut up.relayed), std::mem::take(&mut down.relayed));
-            if received + sent > 0 && !has_closed {
-                deadline.as_mut().reset(Instant::now() + idle_max);
+            let awaits_server = has_closed && down.waiting.is_empty() && !down.unflushed;
+            if std::mem::replace(&mut awaited_server, awaits_server) != awaits_server || received + sent > 0 {
+                let limit = if awaits_server {
+                    HALF_CLOSE_TIMEOUT
+                } else {
+                    idle_max
+                };
+                deadline.as_mut().reset(Instant::now() + limit);
             }
             if let Some(traffic) = traffic {
                 traffic.received(received);
@@ -119,7 +121,8 @@ impl Transport {
                     .map(|()| Err(io::ErrorKind::TimedOut.into())),
             }
         })
-        .await
+        .await?;
+        self.deliver().await
     }
 }
 
@@ -196,6 +199,24 @@ mod tests {
         drop(server);
         assert_eq!(read_bytes(&mut client, 5).await, b"+OK\r\n");
         assert!(matches!(relay.join_next().await, Some(Ok(Ok(())))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_client_gets_all_responses_after_either_side_has_closed() {
+        for is_client_done in [true, false] {
+            let (mut client, mut server, _relay) = between(b"RETR 1\r\nQUIT\r\n", b"").await;
+            read_bytes(&mut server, 14).await;
+            server.write_all(&[b'x'; 3000]).await.unwrap();
+            drop(server);
+            match is_client_done {
+                true => client.shutdown().await.unwrap(),
+                false => client.write_all(b"\r\n").await.unwrap(),
+            }
+            for _ in 0..3 {
+                sleep(2 * HALF_CLOSE_TIMEOUT).await;
+                read_bytes(&mut client, 1000).await;
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

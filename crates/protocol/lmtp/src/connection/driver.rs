@@ -8,7 +8,6 @@ use listener::{Peer, is_unexpected_header};
 use lmtp_wire::{Command, DataDecoder, DataProgress, Enhanced, Line, LineFramer, Reply, ReplyCode};
 use mailstore::StoreError;
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::ports::RecipientRefusal;
 use mailstore::ports::content::UPLOAD_CHUNK_BYTES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -19,6 +18,7 @@ use tracing::{Instrument, Span};
 use super::channel::Channel;
 use super::commit::{self, Commit};
 use super::incoming::{Destination, Incoming, IncomingLimits, Upload};
+use super::lookups::{Lookups, pipelined};
 use crate::hops::Hops;
 use crate::mail_log::Mail;
 use crate::role::Shared;
@@ -63,6 +63,7 @@ pub(crate) struct Driver {
     name: Option<TransactionId>,
     /// A message being received with BDAT.
     incoming: Option<Incoming>,
+    lookups: Lookups,
 }
 
 /// What the driver does after a command.
@@ -80,6 +81,7 @@ impl Driver {
             channel,
             name: None,
             incoming: None,
+            lookups: Lookups::default(),
         }
     }
 
@@ -121,7 +123,7 @@ impl Driver {
         let step = self.session.command(line);
         let next = self.execute(step).await?;
         if self.session.transaction().is_none() {
-            (self.incoming, self.name) = (None, None);
+            (self.incoming, self.name, self.lookups) = (None, None, Lookups::default());
         }
         self.channel.flush_if_full().await?;
         Ok(next)
@@ -166,23 +168,19 @@ impl Driver {
     }
 
     async fn resolve(&mut self, address: &EnvelopeAddress) {
-        let transaction = self.session.transaction();
-        // RFC 1870 §6.1: a recipient without quota for the announced size can be refused before the message is sent.
-        let announced = transaction.and_then(|transaction| transaction.mail.size_bytes);
-        let found = timeout(
-            self.shared.options.timeouts.storage_max,
-            self.shared.delivery.resolve(address, announced.unwrap_or(0)),
-        );
         let span = command_span!("lmtp.command", command = "rcpt");
-        let call = span.in_scope(|| storage_span!("resolve"));
-        let outcome = found
-            .instrument(call.clone())
-            .await
-            .unwrap_or(Err(RecipientRefusal::Temporary));
-        end_call(
-            &call,
-            matches!(outcome, Err(RecipientRefusal::Temporary)).then_some("unavailable"),
-        );
+        let outcome = match self.lookups.take(address) {
+            Some(outcome) => outcome,
+            None => {
+                let transaction = self.session.transaction();
+                let announced = transaction.and_then(|transaction| transaction.mail.size_bytes);
+                let following = pipelined(&self.framer, self.channel.input());
+                let lookups = self
+                    .lookups
+                    .resolve(&self.shared, (address, following), announced);
+                Box::pin(lookups).instrument(span.clone()).await
+            }
+        };
         span.record(
             "account",
             outcome.as_ref().ok().map(|recipient| display(recipient.account)),

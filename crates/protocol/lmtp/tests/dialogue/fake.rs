@@ -14,6 +14,9 @@ use mailstore::{Rejection, StoreError};
 use testkit::FakeRecipients;
 use tokio::sync::Semaphore;
 
+/// How long it takes to look up the user `distant`. A client waits for one such lookup, but not for two in a row.
+const DISTANCE: std::time::Duration = std::time::Duration::from_millis(80);
+
 /// A message that was delivered.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
@@ -67,6 +70,9 @@ impl Fake {
 #[async_trait]
 impl Delivery for Fake {
     async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
+        if address.as_str().starts_with("distant@") {
+            tokio::time::sleep(DISTANCE).await;
+        }
         FakeRecipients.resolve(address, size).await
     }
 

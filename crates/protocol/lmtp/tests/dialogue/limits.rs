@@ -32,6 +32,19 @@ async fn long_message_is_uploaded_in_bounded_chunks() {
     assert!(fake.log.piece_bytes_max.load(Ordering::SeqCst) <= 64 * 1024);
 }
 
+/// Case 316.
+#[tokio::test(start_paused = true)]
+async fn pipelined_recipients_are_looked_up_together_and_answered_in_order() {
+    let mut client = Client::connect(&role(options(), &Fake::default()));
+    begin(&mut client, "MAIL FROM:<a@example.org>", "b").await;
+    let recipients = ["distant", "nobody", "distant", "distant"];
+    let commands = recipients.map(|user| format!("RCPT TO:<{user}@example.org>\r\n"));
+    client.send(commands.concat().as_bytes()).await;
+    let (replies, _) = client.receive().await;
+    let codes = Vec::from_iter(replies.lines().map(|line| &line[..3]));
+    assert_eq!(codes, ["250", "550", "250", "250"]);
+}
+
 /// RFC 1870 §5: the announced size is only an estimate.
 #[tokio::test(start_paused = true)]
 async fn message_above_its_announced_size_is_delivered() {

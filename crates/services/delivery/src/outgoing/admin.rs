@@ -28,6 +28,7 @@ const PAGE_MESSAGES: usize = 64;
 
 /// Shown in place of the last reply for mail that is held.
 const HELD: &str = "held: the account is not active";
+const LIMITED: &str = "held: the account has reached its sending limit";
 
 /// Cursor in the listing of an account's queue.
 #[derive(Clone, Copy)]
@@ -86,6 +87,8 @@ impl Outbox {
         filter: QueueFilter,
     ) -> Result<(Vec<QueuedMail>, Option<QueueCursor>), StoreError> {
         let (now, send_error) = (self.store.steady_now(), self.send_error.lock().clone());
+        let reached = self.store.environment().expiry_now();
+        let limited = self.limited.lock().contains(&account).then(|| LIMITED.to_owned());
         // Redirects and forwards are queued with A-labels.
         let in_a_labels = QueueFilter {
             number: filter.number,
@@ -104,12 +107,12 @@ impl Outbox {
                 .into_iter()
                 .filter(|outgoing| filter.matches(outgoing) || in_a_labels.matches(outgoing));
             let page = matching
-                .map(|outgoing| (outgoing.mail.route(), outgoing))
-                .map(|(route, outgoing)| QueuedMail {
+                .map(|outgoing| (outgoing.mail.route(), outgoing.awaits_release(), outgoing))
+                .map(|(route, awaits_release, outgoing)| QueuedMail {
                     account,
                     address: address.clone(),
                     number: outgoing.number,
-                    is_scheduled: outgoing.mail.earliest(now) > now,
+                    is_scheduled: outgoing.mail.earliest(reached) > reached,
                     sender: outgoing.mail.sender,
                     recipients: outgoing
                         .mail
@@ -123,6 +126,7 @@ impl Outbox {
                     // Mail that is due is only waiting for a connection.
                     last_result: hold
                         .clone()
+                        .or(limited.clone().filter(|_| awaits_release && outgoing.due <= now))
                         .or(send_error.clone().filter(|_| outgoing.due <= now))
                         .filter(|_| route == Route::Smarthost)
                         .or(outgoing.last_result),
@@ -234,14 +238,16 @@ impl Outbox {
             if !removal.discard {
                 self.keep_if_failed(account, &outgoing, &statuses).await?;
             }
+            let group = self.store.group_of(account);
+            let queue = AccountQueue { group, account };
             let report = match removal.report && !outgoing.mail.sender.is_empty() {
-                true => {
-                    let group = self.store.group_of(account);
-                    self.report(AccountQueue { group, account }, &outgoing, &statuses)
-                        .await
-                }
+                true => self.report(queue, &outgoing, &statuses).await,
                 false => None,
             };
+            // Otherwise the message would stay in Sent as if it had left. If another cluster has it too, it probably has.
+            if report.is_none() && outgoing.mail.submission.is_some() && !self.is_shared(&outgoing).await {
+                self.report_to_owner(queue, &outgoing, &statuses).await?;
+            }
             let failures = failures(&outgoing.mail, &statuses);
             let Outgoing { mail, .. } = outgoing;
             let settle = OutgoingCommand::Settle {

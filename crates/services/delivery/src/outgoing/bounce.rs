@@ -41,8 +41,10 @@ impl Outbox {
         let is_wanted = statuses
             .iter()
             .any(|(recipient, status)| status.is_reported(recipient));
-        if (has_sender && is_wanted) || mail.notify_owner {
-            self.report_to_owner(queue, &attempt.outgoing, statuses).await?;
+        if ((has_sender && is_wanted) || mail.notify_owner)
+            && self.report_to_owner(queue, &attempt.outgoing, statuses).await?
+        {
+            self.count_returned();
         }
         Ok(None)
     }
@@ -67,20 +69,20 @@ impl Outbox {
         Some(report.mail())
     }
 
-    /// Stores a report in INBOX. It is not sent anywhere, so it cannot bounce.
-    async fn report_to_owner(
+    /// Stores a report in INBOX. It is not sent anywhere, so it cannot bounce. Returns whether it was stored now.
+    pub(super) async fn report_to_owner(
         &self,
         queue: AccountQueue,
         outgoing: &Outgoing,
         statuses: &RecipientStatuses<'_>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<bool, StoreError> {
         let failures: Vec<_> = statuses
             .iter()
             .filter(|(_, status)| status.is_failure())
             .cloned()
             .collect();
         if failures.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let owner = self
             .store
@@ -97,18 +99,16 @@ impl Outbox {
             pause: DEDUPLICATION_PERIOD,
         };
         match self.notifier.notify_owner(queue.account, notice).await {
-            Ok(true) => self.count_returned(),
-            Ok(false) => {}
             // The account was removed, so there is no one to notify.
             Err(StoreError::Rejected(rejection)) if rejection.kind() != ErrorKind::Transient => {
                 tracing::info!(
                     account = %queue.account, %rejection,
                     "failed to store a bounce for the account's owner; dropping it"
                 );
+                Ok(false)
             }
-            Err(error) => return Err(error),
+            stored => stored,
         }
-        Ok(())
     }
 
     async fn report_for<'a>(

@@ -1,41 +1,103 @@
 //! Decides whether a message that a user has scheduled may leave, now that it is due. Much can have changed since its submission.
 
+use std::time::Duration;
+
 use account_store::tables;
 use accounts::AccountRouter;
 use mailstore::emails::SendRefusal;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::login::Protocols;
-use mailstore::outgoing::Outgoing;
+use mailstore::outgoing::{Outgoing, OutgoingQueue};
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
+use mailstore_engine::read;
 use smarthost::{RecipientResult, Refusal};
 
 use super::Outbox;
 use super::report::{NOT_ALLOWED, OVER_BUDGET};
 use crate::queues::AccountQueue;
 
+/// How often waiting mail is looked at again, since the limit may be raised or the clock confirmed.
+const RECHECK: Duration = Duration::from_secs(30);
+
 enum Verdict {
     Send,
+    /// Other mail has just used up the budget.
+    Wait,
     Postpone(&'static str),
     /// It fails with this status code.
     Refuse(&'static str),
 }
 
 impl Outbox {
-    /// Returns whether an attempt may begin. Otherwise the mail has been postponed or returned.
+    /// Moves scheduled mail that has to wait for the clock or the sending limit behind the rest of its queue. Nothing is committed,
+    /// and the wait does not count as the queue's age.
+    pub(super) async fn pass_over_waiting(
+        &self,
+        account: AccountId,
+        mut found: OutgoingQueue,
+    ) -> Result<OutgoingQueue, StoreError> {
+        let now = self.store.steady_now();
+        if !found.next.awaits_release() || found.next.due > now {
+            self.limited.lock().remove(&account);
+            return Ok(found);
+        }
+        let pause = self.release_pause(account, &found.next).await?;
+        if pause.is_zero() {
+            return Ok(found);
+        }
+        (found.next.due, found.oldest) = (now.after(pause.min(RECHECK)), now);
+        let others = self
+            .store
+            .read_account(account, |rows| Ok(read::released_queue(rows)?));
+        if let Some(others) = others.await? {
+            found.oldest = others.oldest;
+            if others.next.due <= found.next.due {
+                found.next = others.next;
+                self.discount_hold(&mut found.next);
+            }
+        }
+        Ok(found)
+    }
+
+    async fn release_pause(&self, account: AccountId, outgoing: &Outgoing) -> Result<Duration, StoreError> {
+        let reached = self.store.environment().expiry_now();
+        if outgoing.mail.earliest(reached) > reached {
+            return Ok(RECHECK);
+        }
+        if !self.has_time(outgoing) {
+            return Ok(Duration::ZERO);
+        }
+        let pause = self
+            .store
+            .sending_pause(account, outgoing.mail.recipients.len())
+            .await?;
+        if !pause.is_zero() && self.limited.lock().insert(account) {
+            tracing::info!(%account, "scheduled mail waits for the sending limit");
+            self.store.report_sending_limit(account).await;
+        }
+        Ok(pause)
+    }
+
+    fn has_time(&self, outgoing: &Outgoing) -> bool {
+        self.store.environment().expiry_now() < outgoing.lifetime_start.after(self.options.lifetime)
+    }
+
+    /// Returns whether an attempt may begin. Otherwise the mail waits, or has been returned.
     pub(super) async fn release(
         &self,
         router: &AccountRouter,
         queue: AccountQueue,
         outgoing: &Outgoing,
     ) -> Result<bool, StoreError> {
-        if outgoing.attempts > 0 || outgoing.mail.hold_until().is_none() {
+        if !outgoing.awaits_release() {
             return Ok(true);
         }
         let number = outgoing.number;
         match self.judge(router, queue.account, outgoing).await? {
             Verdict::Send => return Ok(true),
+            Verdict::Wait => {}
             Verdict::Postpone(reason) => {
                 if Some(outgoing.due) <= outgoing.mail.hold_until() {
                     tracing::info!(account = %queue.account, number = number.0, reason, "postponed scheduled mail");
@@ -77,8 +139,6 @@ impl Outbox {
             Ok(_) | Err(RecipientRefusal::Unknown) => return Ok(Verdict::Refuse(NOT_ALLOWED)),
             Err(_) => return Ok(Verdict::Postpone("held: the sender cannot be looked up")),
         }
-        let has_time =
-            self.store.environment().expiry_now() < outgoing.lifetime_start.after(self.options.lifetime);
         Ok(
             match self
                 .store
@@ -86,9 +146,7 @@ impl Outbox {
                 .await?
             {
                 None => Verdict::Send,
-                Some(SendRefusal::Budget) if has_time => {
-                    Verdict::Postpone("held: the account has reached its sending limit")
-                }
+                Some(SendRefusal::Budget) if self.has_time(outgoing) => Verdict::Wait,
                 Some(_) => Verdict::Refuse(OVER_BUDGET),
             },
         )

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use fts::{Hint, IndexQuery, WordTest};
 use mail_message::search::Needle;
 use mail_message::search::fuzzy::{LETTERS_MAX, WordReader, is_shown_field, is_unspaced};
-use mail_message::search::visible::{TextSearch, fold, header_contains};
+use mail_message::search::visible::{TextSearch, fold, header_contains, plain};
 use mailstore::StoreError;
 use mailstore::search::TextScope;
 
@@ -36,7 +36,7 @@ struct Containing {
 
 impl WordTest for Containing {
     fn accepts(&self, word: &str) -> bool {
-        word.contains(&self.text)
+        plain(word).contains(&self.text)
     }
 
     fn wanted(&self) -> &str {
@@ -159,7 +159,7 @@ impl VisibleCondition {
 
 fn longest_words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
-    let mut take = |word: &str| words.push(word.to_owned());
+    let mut take = |word: &str| words.push(plain(word).into_owned());
     let mut reader = WordReader::default();
     reader.text(text, &mut take);
     reader.end_text(&mut take);

@@ -22,7 +22,7 @@ section! {
         hide_capabilities: Vec<String> = "";
         /// Whether to advertise SCRAM, which fails with an imported hash and with most identity sources. Some clients try
         /// nothing else, so unless this is set explicitly, SCRAM is not advertised once the site has either. Clients can
-        /// still use it. Also applies to POP3, ManageSieve and `listen.sasl`.
+        /// still use it. Also applies to POP3 and `listen.sasl`. ManageSieve advertises SCRAM only if this is set explicitly.
         announce_scram: bool = "true";
         /// Webmail servers trusted to report the client's address in the ID field `x-originating-ip`, as with Dovecot.
         /// Limits and logs then use that address.

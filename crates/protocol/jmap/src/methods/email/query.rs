@@ -268,14 +268,28 @@ fn terms(text: &str) -> Vec<String> {
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
         let (term, after) = phrase(rest, first).unwrap_or_else(|| {
-            let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+            let (word, after) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
             // Webmail marks a prefix in this way, and every term is a substring anyway.
-            (word.trim_end_matches('*').to_owned(), after)
+            (without_punctuation(word.trim_end_matches('*')).to_owned(), after)
         });
         terms.extend(Some(term.trim().to_owned()).filter(|term| !term.is_empty()));
-        rest = after.trim_start();
+        // What follows a closing quotation mark at once belongs to the sentence around it.
+        rest = after
+            .trim_start_matches(['.', ',', ';', ':', '!', '?', ')'])
+            .trim_start();
     }
     terms
+}
+
+/// Removes the punctuation that comes with a word that is pasted from a sentence. Symbols stay, as in `C++`, `#7` or `.pdf`.
+fn without_punctuation(word: &str) -> &str {
+    let bare = word
+        .trim_start_matches(['(', '[', '{', '<', '"', '\'', '‘', '¿', '¡', '「', '（'])
+        .trim_end_matches([
+            ')', ']', '}', '>', '"', '\'', '’', '.', ',', ';', ':', '!', '?', '…', '。', '、', '，', '」',
+            '）',
+        ]);
+    if bare.is_empty() { word } else { bare }
 }
 
 /// Returns the phrase at the start of a text, and what follows it.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::login::{ProtocolSwitch, Protocols};
+use mailstore::outgoing::QueuedMail;
 use mailstore::ports::{Administration, ScriptAdministration, SecretChange, SupportAdministration};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -54,6 +55,14 @@ impl User {
             json!({ "update": { id: { "undoStatus": "canceled" } } }),
         )
         .await
+    }
+}
+
+impl Site {
+    async fn queue(&self) -> Vec<QueuedMail> {
+        let router = self.world.router();
+        let list = router.queue_list(None, Default::default()).await;
+        list.expect("a list").try_collect().await.expect("entries")
     }
 }
 
@@ -106,13 +115,7 @@ async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
     .await;
     let id = site.user.schedule(&["ada", "busy"], 4 * 3600).await;
     let router = site.world.router();
-    let queue: Vec<_> = router
-        .queue_list(None, Default::default())
-        .await
-        .expect("a list")
-        .try_collect()
-        .await
-        .expect("entries");
+    let queue = site.queue().await;
     assert!(queue[0].is_scheduled);
     router
         .queue_retry(&by_address(DEMO), queue[0].number)
@@ -154,6 +157,92 @@ async fn budget_is_charged_when_mail_is_due() {
     assert_eq!(site.user.submission_record(&late).await["undoStatus"], "pending");
     sleep(30 * MINUTE).await;
     assert_eq!(site.smarthost.taken().len(), 3);
+}
+
+/// Case 311.
+#[tokio::test(start_paused = true)]
+async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other() {
+    let mut site = Site::new(1).await;
+    let (router, demo) = (site.world.router(), by_address(DEMO));
+    until("a limit", async || {
+        router.account_set_sending_limit(&demo, Some(2)).await.ok()
+    })
+    .await;
+    site.user.schedule(&["ada", "bob"], 60).await;
+    site.user.schedule(&["ada", "bob"], 60).await;
+    site.user.schedule(&["busy"], 0).await;
+    sleep(5 * MINUTE).await;
+    let before = site.queue().await;
+    sleep(20 * MINUTE).await;
+    let after = site.queue().await;
+    assert_eq!(
+        after[0].last_result.as_deref(),
+        Some("held: the account has reached its sending limit")
+    );
+    assert_eq!(after[..2], before[..2]);
+    assert!(after[2].attempts > before[2].attempts, "{after:?}");
+
+    let removed = router.queue_remove(&demo, after[2].number, Default::default());
+    removed.await.expect("removed");
+    sleep(MINUTE).await;
+    let (waiting, age) = site.world.first_running().node.outgoing_waiting();
+    assert!(waiting == 2 && age <= MINUTE, "{waiting} {age:?}");
+    router
+        .account_set_sending_limit(&demo, Some(0))
+        .await
+        .expect("no limit");
+    sleep(MINUTE).await;
+    assert_eq!(site.queue().await, []);
+}
+
+/// Case 310.
+#[tokio::test(start_paused = true)]
+async fn sender_learns_of_a_removal_and_gets_one_summary_of_securing() {
+    let mut site = Site::new(1).await;
+    let (router, demo) = (site.world.router(), by_address(DEMO));
+    for user in ["ada", "bob", "eve"] {
+        site.user.schedule(&[user], 3600).await;
+    }
+    let cancelled = site.user.schedule(&["tom"], 3600).await;
+    site.user.cancel(&cancelled).await;
+    let first = site.queue().await[0].number;
+    router
+        .queue_remove(&demo, first, Default::default())
+        .await
+        .expect("removed");
+    for password in ["a new password", "a newer password"] {
+        let secret = SecretChange::password(password.to_owned());
+        router.account_secure(&demo, Some(secret)).await.expect("secured");
+        sleep(MINUTE).await;
+    }
+    let mut owner = User::named(&site.world, DEMO, "a newer password");
+    for (words, count) in [
+        ("administrator removed ada@example.net", 1),
+        ("securing", 1),
+        ("\"stopped 2 messages\" bob@example.net eve@example.net", 1),
+        ("tom@example.net", 0),
+    ] {
+        let found = owner.query(json!({ "filter": { "body": words } })).await;
+        assert_eq!(found.len(), count, "{words}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clock_that_is_far_ahead_after_a_boot_sends_nothing_early() {
+    let mut site = Site::new(1).await;
+    site.user.schedule(&["ada"], 24 * 3600).await;
+    let clock = site.world.machine_mut("node-1").environment.clone();
+    clock.set_clock_forward(Duration::from_hours(48));
+    clock.reboot_clock();
+    sleep(30 * MINUTE).await;
+    assert!(site.smarthost.taken().is_empty());
+    clock.set_clock_right();
+    clock.synchronise_alone();
+    sleep(60 * MINUTE).await;
+    assert!(site.smarthost.taken().is_empty());
+    site.world.skip(Duration::from_hours(24));
+    sleep(5 * MINUTE).await;
+    assert_eq!(site.smarthost.recipients(), ["ada@example.net"]);
 }
 
 /// Case 294.

@@ -39,6 +39,37 @@ async fn any_typed_password_logs_in() {
 
 /// Case 260.
 #[tokio::test(start_paused = true)]
+async fn search_ignores_strokes_ligatures_and_pasted_punctuation() {
+    let mut site = Site::new(1).await;
+    for text in [
+        "Łódź, Søren: a zebra œuvre",
+        "Lodz Soren a zebra oeuvre",
+        "a horse in C",
+    ] {
+        let message = format!("Content-Type: text/plain; charset=utf-8\r\n\r\n{text}\r\n");
+        site.user.import(&message).await;
+    }
+    // Case 314, before and after the messages are indexed.
+    for _ in 0..2 {
+        for (typed, count) in [
+            ("lodz", 2),
+            ("ŁÓDŹ", 2),
+            ("soren oeuvre", 2),
+            ("œuv", 2),
+            ("zebra,", 2),
+            ("(Søren).", 2),
+            ("\"a zebra\",", 2),
+            ("\"zebra,\"", 0),
+            ("C++", 0),
+        ] {
+            let found = site.user.query(json!({ "filter": { "body": typed } })).await;
+            assert_eq!(found.len(), count, "{typed}");
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(600)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn search_ignores_the_keyboard() {
     let mut site = Site::new(1).await;
     for name in ["O’Brien Jean–Luc", "O'Brien Jean-Luc"] {
