@@ -11,6 +11,7 @@ use crate::layout::{key, outgoing as rows_of_mail};
 use crate::rows::ReadRows;
 use mailstore::BlobId;
 use mailstore::error::DecodeError;
+use mailstore::limits::SCHEDULED_MAX;
 use mailstore::message::DeliveryContent;
 use mailstore::outgoing::{Outgoing, OutgoingNumber, OutgoingQueue, Route};
 use mailstore::time::Timestamp;
@@ -94,21 +95,20 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
 /// # Errors
 /// If the tables cannot be read.
 pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, ReadError> {
-    let (mut found, waiting) = (None::<OutgoingQueue>, outgoing_count(rows)?);
+    let mut numbers = Vec::new();
     scan(rows, &key::all_outgoing_due(Route::Smarthost), &mut |key, _| {
-        let row = rows.get(&key::outgoing(key::outgoing_due_in(key)?))?;
+        numbers.push(key::outgoing_due_in(key)?);
+        Ok(numbers.len() <= SCHEDULED_MAX as usize)
+    })?;
+    for number in numbers {
+        let row = rows.get(&key::outgoing(number))?;
         let next = entry(rows, &row.ok_or(DecodeError::Missing("outgoing queue entry"))?)?;
         if !next.awaits_release() {
-            let oldest = next.mail.earliest(next.created);
-            found = Some(OutgoingQueue {
-                next,
-                waiting,
-                oldest,
-            });
+            let (oldest, waiting) = (next.mail.earliest(next.created), outgoing_count(rows)?);
+            return Ok(Some(OutgoingQueue { next, waiting, oldest }));
         }
-        Ok(found.is_none())
-    })?;
-    Ok(found)
+    }
+    Ok(None)
 }
 
 /// The queued mail that a user has scheduled.
