@@ -18,6 +18,8 @@ mod story;
 
 use std::path::PathBuf;
 
+use accounts::AccountRouter;
+use data_dir::DataDir;
 use host::durable_file;
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
@@ -44,28 +46,7 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
     health::wait(server.addresses().admin_socket.as_deref()).await;
     let password = account::password(&context.data)?;
     let router = connections::router(context, tls::Role::Storage, Some(&storage.node))?;
-    let account = account::ensure(&router, &password).await?;
-    let marker = context.data.join(DELIVERED_FILE);
-    if !marker.exists() {
-        let group = context.topology.layout.slots().group_of(account.slot());
-        let destination = mail::Destination {
-            admin: &storage.node,
-            delivery: &storage.node,
-            group,
-            account,
-        };
-        mail::deliver(&destination).await?;
-        let stage = story::Stage {
-            router: &router,
-            node: &storage.node,
-            password: &password,
-        };
-        stage
-            .tell()
-            .await
-            .or_exit(Exit::Unavailable, "the demo's customers")?;
-        durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
-    }
+    populate(&context.data, (&router, &router), &password).await?;
     let authority = context.certificates.authority_path();
     let addresses = server.addresses();
     let pages = banner::Pages {
@@ -87,5 +68,30 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
         sink: sink.as_deref(),
         warning,
     };
-    output::print(&banner.text())
+    output::print(&(banner.text() + &banner.console_line()))
+}
+
+/// Creates the demo's account, and at the first start its mail and the customers. Returns whether this was the first.
+async fn populate(
+    data: &DataDir,
+    (admin, delivery): (&AccountRouter, &AccountRouter),
+    password: &str,
+) -> Result<bool, Failure> {
+    let account = account::ensure(admin, password).await?;
+    let marker = data.join(DELIVERED_FILE);
+    if marker.exists() {
+        return Ok(false);
+    }
+    mail::deliver(&mail::Destination {
+        admin,
+        delivery,
+        account,
+    })
+    .await?;
+    let stage = story::Stage::new(admin, delivery, password);
+    Box::pin(stage.tell())
+        .await
+        .or_exit(Exit::Unavailable, "the demo's customers")?;
+    durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
+    Ok(true)
 }

@@ -145,7 +145,7 @@ def test_new_customer_needs_no_shell(visitor: Visitor, server: Server) -> None:
 
     anne = server.add_account("anne.martin@boulangerie.example")
     visitor.log_in_staff(token)
-    for name, result in (("anne.martin", anne), ("anne.durand", "No account begins like this")):
+    for name, result in (("anne.martin", anne), ("anne.durand", "No address has this")):
         visitor.find(name)
         visitor.sees(result)
 

@@ -47,9 +47,9 @@ def test_stolen_account_is_found_and_secured(desk: Visitor, server: Server) -> N
 
 def test_full_account_gets_space_and_deleted_mail_returns(desk: Visitor, server: Server) -> None:
     desk.find("ines.costa@studio.example")
-    desk.sees("Le compte est plein", "Kio")
+    desk.sees("Le compte est plein", "Mio")
     desk.follow("Voir ce qui prend de la place")
-    desk.press("Corbeille")
+    desk.press("Vider la corbeille")
     desk.answer("Retirer du courrier")
     desk.take_code("Fermer")
     server.deliver("ines.costa@studio.example")

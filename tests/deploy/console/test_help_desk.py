@@ -81,7 +81,7 @@ def test_trash_is_cleared_after_confirming_the_eviction(desk: Visitor, server: S
     with server.imap(anna) as imap:
         assert imap.append("Trash", "", "", b"Subject: old\r\n\r\n")[0] == "OK"
     desk.tab("Folders")
-    desk.press("Trash")
+    desk.press("Empty Trash")
     expect(desk.dialog).to_contain_text("At least 1 message of the oldest can then no longer be restored")
     desk.answer("Remove mail")
     assert server.messages(anna) == 1
@@ -106,7 +106,7 @@ def test_clutter_is_counted_removed_and_restored(desk: Visitor, server: Server, 
             assert imap.append(mailbox, flags, "", f"Subject: {subject}\r\n\r\n".encode())[0] == "OK"
     desk.tab("Folders")
     removals = []
-    for label in ("Trash", "Junk", "Marked as deleted", "Duplicates"):
+    for label in ("Empty Trash", "Empty Junk", "Marked as deleted", "Duplicates"):
         desk.press(label)
         assert server.messages(anna) == 5 - len(removals)
         desk.answer("Remove mail", about=f"1 message from {anna}")

@@ -84,7 +84,7 @@ def test_home_page_is_for_the_site_staff_and_changes_nothing(visitor: Visitor, s
     visitor.log_in_staff(server.token(f"site-{domain}", "read-only"))
     accounts = sum(one["accounts"] for one in server.call("GET", "/domains?limit=1000")["items"])
     expect(visitor.main.locator(".tiles strong").first).to_have_text(str(accounts))
-    visitor.sees("1 node", "Disk free", "Not set up", "No group is moving")
+    visitor.sees("Disk free", "Not set up")
     expect(visitor.main).not_to_contain_text("Unknown")
     assert visitor.main.locator("button").all_inner_texts() == ["Refresh"]
     customer = server.token(domain, "domain-admin", "--domain", domain)

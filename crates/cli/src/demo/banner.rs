@@ -50,12 +50,6 @@ impl Banner<'_> {
             let _ = writeln!(text, "{}", mutt(*address, password, &authority));
         }
         if let Some(address) = self.pages.console {
-            // A browser sends no fragment to the server, and the page removes the token from its history.
-            let login = self
-                .token
-                .map(|token| format!("?token={token}"))
-                .unwrap_or_default();
-            let _ = writeln!(text, "console: https://{address}/console#/staff{login}");
             let _ = writeln!(text, "users' page: https://{address}/console#/me");
         }
         if let Some(address) = self.pages.status {
@@ -78,6 +72,17 @@ impl Banner<'_> {
             let _ = writeln!(text, "warning: {warning}");
         }
         text
+    }
+
+    /// Returns the line with the console's link, which ends the output, so that nobody misses it.
+    pub fn console_line(&self) -> String {
+        // A browser sends no fragment to the server, and the page removes the token from its history.
+        let login = self
+            .token
+            .map(|token| format!("?token={token}"))
+            .unwrap_or_default();
+        let line = |address| format!("\nconsole: https://{address}/console#/staff{login}\n");
+        self.pages.console.map(line).unwrap_or_default()
     }
 }
 
@@ -135,7 +140,7 @@ mod tests {
             sink: Some(Path::new("/srv/demo/outgoing")),
             warning: Some("slow"),
         };
-        let text = banner.text();
+        let text = banner.text() + &banner.console_line();
         let expected = [
             "imap://127.0.0.1:40143",
             "imaps://127.0.0.1:40993",
@@ -151,7 +156,6 @@ mod tests {
             "mutt -n -F /dev/null -e \"set ssl_ca_certificates_file='/srv/demo/tls/ca.pem' \
              imap_user=demo@example.org imap_pass=secret folder=imaps://127.0.0.1:40993/\" \
              -f imaps://127.0.0.1:40993/INBOX",
-            "console: https://127.0.0.1:48443/console#/staff?token=abc",
             "users' page: https://127.0.0.1:48443/console#/me",
             "status page: http://127.0.0.1:40464/status",
             "metrics: http://127.0.0.1:40464/metrics",
@@ -159,6 +163,8 @@ mod tests {
             "data: /srv/demo (change with --data-dir or FACTEUR_DATA_DIR)",
             "stop: Ctrl-C",
             "warning: slow",
+            "",
+            "console: https://127.0.0.1:48443/console#/staff?token=abc",
         ];
         assert_eq!(text.lines().collect::<Vec<_>>(), expected);
     }

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use bytes::Bytes;
 use host::exit::{Exit, Failure, OrExit};
 use jiff::tz::TimeZone;
 use mailstore::command::{Command, MailboxCommand, MessageCommand, Subject};
 use mailstore::flags::{FlagBits, NamedFlags, SystemFlag};
+use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::name::MailboxName;
-use mailstore::ports::{NodeAdmin, NodeDelivery};
+use mailstore::ports::content::UPLOAD_CHUNK_BYTES_MAX;
+use mailstore::ports::{AccountSelector, Administration, StoredBlob};
 use mailstore::time::InternalDate;
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, StoreError};
 use server::Machine;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -78,14 +81,13 @@ const SAMPLES: &[Sample] = &[
     ),
 ];
 
-/// The account that receives the sample mail, and its group's leader.
+/// An account that receives sample mail.
+#[derive(Clone, Copy)]
 pub struct Destination<'a> {
-    /// The node's admin port.
-    pub admin: &'a dyn NodeAdmin,
-    /// The node's delivery port.
-    pub delivery: &'a dyn NodeDelivery,
-    /// The group of the account.
-    pub group: GroupId,
+    /// A router that may administer.
+    pub admin: &'a AccountRouter,
+    /// A router that may upload.
+    pub delivery: &'a AccountRouter,
     /// The account.
     pub account: AccountId,
 }
@@ -113,57 +115,101 @@ impl Destination<'_> {
         target: &str,
         added: &[SystemFlag],
     ) -> Result<(), StoreError> {
-        let name = MailboxName::parse(target).map_err(mailstore::Rejection::from)?;
-        let tree = self.admin.account_tree(self.account).await?;
-        let known = tree.entries.iter().find(|entry| entry.name == name);
-        let kept = known.and_then(|entry| entry.mailbox.as_ref());
-        if kept.is_some_and(|mailbox| mailbox.messages > 0) {
+        if self.has_mail(target).await? {
             return Ok(());
         }
         let mut messages = Vec::new();
         for (_, hours, flags, text) in SAMPLES.iter().filter(|sample| sample.0 == mailbox) {
-            messages.push(self.store(*hours, &[flags, added].concat(), text).await?);
+            let stored = self.upload(text, *hours).await?;
+            messages.push(new_message(stored, *hours, &[flags, added].concat()));
         }
+        self.append(target, messages).await
+    }
+
+    /// Returns a mailbox, if it exists.
+    pub async fn mailbox(&self, name: &str) -> Result<Option<Mailbox>, StoreError> {
+        let tree = self
+            .admin
+            .mailbox_list(&AccountSelector::Id(self.account))
+            .await?;
+        let entry = tree
+            .entries
+            .into_iter()
+            .find(|entry| entry.name.to_string() == name);
+        Ok(entry.and_then(|entry| entry.mailbox))
+    }
+
+    /// Returns whether a mailbox exists and is not empty.
+    pub async fn has_mail(&self, name: &str) -> Result<bool, StoreError> {
+        Ok(self
+            .mailbox(name)
+            .await?
+            .is_some_and(|mailbox| mailbox.messages > 0))
+    }
+
+    /// Adds messages to a mailbox, which it creates and subscribes to.
+    pub async fn append(&self, mailbox: &str, messages: Vec<NewMessage>) -> Result<(), StoreError> {
+        let name = MailboxName::parse(mailbox).map_err(mailstore::Rejection::from)?;
         let append = MessageCommand::Append {
             mailbox: name.clone(),
             messages,
             create: true,
         };
-        let subscribe = MailboxCommand::Subscribe {
-            name,
-            subscribed: true,
-        };
-        for command in [Command::Message(append), Command::Mailbox(subscribe)] {
-            let subject = Subject::Account(self.account);
-            self.admin.propose(subject, None, command).await?;
-        }
-        Ok(())
+        self.propose(Command::Message(append)).await?;
+        let subscribed = true;
+        self.propose(Command::Mailbox(MailboxCommand::Subscribe { name, subscribed }))
+            .await
     }
 
-    async fn store(&self, hours: u32, flags: &[SystemFlag], text: &str) -> Result<NewMessage, StoreError> {
-        let seconds = Machine::timestamp().before(HOUR * hours).seconds();
-        let seconds = i64::try_from(seconds).unwrap_or_default();
-        let content = Bytes::from(message(text, seconds));
-        let size = content.len() as u64;
-        let mut upload = self.delivery.upload_to_group(self.group, size, None).await?;
-        upload.push(content).await?;
-        let stored = upload.finish().await?;
-        Ok(NewMessage {
-            blob: stored.blob,
-            size: stored.size,
-            flags: NamedFlags {
-                system: flags
-                    .iter()
-                    .fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag))),
-                keywords: Vec::new(),
-            },
-            internal_date: InternalDate {
-                seconds,
-                zone_minutes: 0,
-            },
-            email_id: EmailId(host::random()),
-        })
+    /// Commits a command in the account.
+    pub async fn propose(&self, command: Command) -> Result<(), StoreError> {
+        let (subject, id, command) = (
+            &Subject::Account(self.account),
+            self.admin.new_request(),
+            &command,
+        );
+        let proposed = self.admin.at_leader(self.account, |node| async move {
+            node.propose(subject.clone(), Some(id), command.clone()).await
+        });
+        proposed.await.map(drop)
     }
+
+    /// Stores a sample of this age in the account's group.
+    pub async fn upload(&self, text: &str, hours: u32) -> Result<StoredBlob, StoreError> {
+        let content = &Bytes::from(message(text, seconds_ago(hours)));
+        let group = self.delivery.group_at(self.account);
+        let upload = self.delivery.at_leader(self.account, |node| async move {
+            let mut upload = node.upload_to_group(group, content.len() as u64, None).await?;
+            for piece in content.chunks(UPLOAD_CHUNK_BYTES_MAX) {
+                upload.push(content.slice_ref(piece)).await?;
+            }
+            upload.finish().await
+        });
+        upload.await
+    }
+}
+
+/// Returns a message that arrived this many hours ago.
+pub fn new_message(stored: StoredBlob, hours: u32, flags: &[SystemFlag]) -> NewMessage {
+    NewMessage {
+        blob: stored.blob,
+        size: stored.size,
+        flags: NamedFlags {
+            system: flags
+                .iter()
+                .fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag))),
+            keywords: Vec::new(),
+        },
+        internal_date: InternalDate {
+            seconds: seconds_ago(hours),
+            zone_minutes: 0,
+        },
+        email_id: EmailId(host::random()),
+    }
+}
+
+fn seconds_ago(hours: u32) -> i64 {
+    i64::try_from(Machine::timestamp().before(HOUR * hours).seconds()).unwrap_or_default()
 }
 
 /// Fills in the date and converts line endings to CRLF (RFC 5322 §2.3).

@@ -96,6 +96,8 @@ pub struct ListQuery {
 pub enum ListOrder {
     /// By address, of the accounts whose local part begins with this text.
     Address(String),
+    /// By address, of the accounts whose local part contains all these texts. One page scans a bounded part of the index.
+    Containing(Vec<String>),
     /// As in the last survey.
     Ranked(Ranking),
 }

@@ -73,11 +73,10 @@ async function foldersTab(account) {
   const total = box("", gauge(account.usage.storage_bytes, account.quota.storage_bytes, formatSize));
   const hasHidden = items.some((mailbox) => mailbox.marked_deleted);
   return [
-    may("support") && clutterCard(account),
+    clutterCard(account, items),
     card(
       t`Folders`,
       total,
-      isOwner() && hint(t`To make room, delete large messages in your mail program, and then empty its trash.`),
       list,
       hasHidden && hint(t`Many programs hide mail that is marked as deleted, but it counts against the quota.`),
     ),

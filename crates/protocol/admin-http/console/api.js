@@ -153,6 +153,19 @@ function getPage(path, query = {}) {
   return get(path, { ...query, after: route().query.after, limit: PAGE_ITEMS });
 }
 
+/** Returns the items of all pages of a list. @param {string} path */
+async function allItems(path) {
+  const items = [];
+  let after = null;
+  do {
+    /** @type {Page<any>} */
+    const page = await get(path, { after, limit: "1000" });
+    items.push(...page.items);
+    after = page.next;
+  } while (after);
+  return items;
+}
+
 /** Marks a list that was requested with `partial`. @param {{partial?: boolean}?} page */
 function partialNotice(page) {
   return Boolean(page?.partial) && notice("warning", t`This list is incomplete, because a part of the cluster is unavailable.`);

@@ -10,11 +10,24 @@ function domainState({ suspended, alias_of, hosted }) {
 function addDomain() {
   ask({
     title: t`Add a domain`,
-    fields: field(t`Domain`, "name", {}, t`Such as example.org. Its MX record must name your mail servers.`),
+    fields: [
+      field(t`Domain`, "name", {}, t`Such as example.org. Its MX record must name your mail servers.`),
+      optionalField(
+        t`Quota of new accounts in GiB`,
+        "storage",
+        { type: "number", min: "0.001", step: "any" },
+        t`Leave it empty for the site's default.`,
+      ),
+      optionalField(t`Most accounts`, "accounts", { type: "number", min: "1" }, t`Leave it empty for no limit.`),
+    ],
     verb: t`Add`,
-    action: async ({ name }) => {
+    action: async ({ name, storage, accounts }) => {
       /** @type {Domain} */
-      const domain = await call("POST", "/domains", { name: name.trim() });
+      const domain = await call("POST", "/domains", {
+        name: name.trim(),
+        default_quota: storage ? { storage_bytes: Math.round(Number(storage) * GIB) } : undefined,
+        accounts_max: accounts ? Number(accounts) : undefined,
+      });
       setLocation(pathOf("domains", domain.name));
     },
     done: t`Added the domain.`,
@@ -109,7 +122,7 @@ async function removedAccountsTab({ name }) {
       [t`Address`]: account.address,
       [t`Storage`]: formatSize(account.usage.storage_bytes),
       [t`Kept until`]: account.purge_after && moment(account.purge_after),
-      [ACTION]: restoreAccountButton(account),
+      [ACTION]: [restoreAccountButton(account), purgeAccountButton(account)],
     }),
   );
   return card(t`Removed accounts`, null, list, pager(page));

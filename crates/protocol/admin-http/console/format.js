@@ -8,7 +8,8 @@ const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: "ManageSieve", subm
 
 /** @param {string} name */
 function protocolName(name) {
-  const others = { jmap: "JMAP", lmtp: "LMTP", api: t`Console or API`, passwd: t`Console or API`, command: t`Command line` };
+  const web = isOwner() ? t`This website` : t`Console or API`;
+  const others = { jmap: "JMAP", lmtp: "LMTP", api: web, passwd: web, command: t`Command line` };
   return { ...others, ...PROTOCOLS }[name] ?? name;
 }
 

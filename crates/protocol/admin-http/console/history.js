@@ -61,21 +61,27 @@ const PARTIES = { owner: t`Owner`, other_user: t`Another user`, customer: t`Doma
 /** @param {Actor} actor */
 function describeActor({ party, name, protocol, address, program, app_password }) {
   const who = joined(party && (PARTIES[party] ?? party), name, address) || t`Server`;
-  return [who, aside(joined(protocol && protocolName(protocol), program, app_password && t`app password ${app_password}`))];
+  // A user knows their program. A protocol helps only where that has given no name.
+  const isTelling = !isOwner() || (!program && protocol !== "lmtp");
+  return [
+    who,
+    aside(joined(isTelling && protocol && protocolName(protocol), program, app_password && t`app password ${app_password}`)),
+  ];
 }
 
 /** @param {HistoryItem} item */
 function describeDetails(item) {
   const folders = [item.mailbox, item.to_mailbox].filter(Boolean).join(" → ");
   const rule = item.script && (item.line ? t`script ${item.script}, line ${item.line}` : t`script ${item.script}`);
-  const detail = VERBATIM_KINDS.includes(item.kind) ? item.detail : serverDetail(item.detail);
+  const known = VERBATIM_KINDS.includes(item.kind) ? item.detail : serverDetail(item.detail);
+  const detail = !(isOwner() && item.kind === "removed") && known;
   return [
     joined(folders, detail, item.sender && t`from ${item.sender}`, item.recipient && t`to ${item.recipient}`),
     aside(
       joined(
         rule,
         item.size_bytes !== null && formatSize(item.size_bytes),
-        item.transaction && t`transaction ${item.transaction}`,
+        !isOwner() && item.transaction && t`transaction ${item.transaction}`,
       ),
     ),
   ];
@@ -85,8 +91,8 @@ function describeDetails(item) {
 function historyCells(item) {
   // Each request of a portal is a login, so their number would only alarm the owner.
   const isRequests = item.kind === "login" && item.actor.protocol === "api";
-  const label =
-    (HISTORY_LABELS[item.kind] ?? item.kind) + (item.count > 1 && !isRequests ? ` ×\u00a0${formatCount(item.count)}` : "");
+  const kind = item.kind === "removed" && item.actor.party === "owner" ? "expunged" : item.kind;
+  const label = (HISTORY_LABELS[kind] ?? kind) + (item.count > 1 && !isRequests ? ` ×\u00a0${formatCount(item.count)}` : "");
   return {
     [t`Event`]: ALARMING_KINDS.includes(item.kind) ? badge("problem", label) : box("unbroken", label),
     [t`When`]: [

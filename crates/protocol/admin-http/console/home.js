@@ -51,27 +51,26 @@ function figures({ cluster, totals }) {
   return box(
     "tiles",
     tile(t`Accounts`, orUnknown(totals?.accounts, formatCount), totals && t`in ${counted(totals.domains, t`domain|domains`)}`),
-    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), t`without counting replicas`),
+    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), cluster.nodes.length > 1 && t`without counting replicas`),
     tile(t`Outgoing queue`, orUnknown(cluster.queued_mail, formatCount), t`messages waiting`),
     backup
       ? tile(t`Last backup`, orUnknown(backup.age_seconds, formatAge), backup.failing && badge("problem", t`Failing`))
       : tile(t`Last backup`, t`None`, badge("warning", t`Not set up`)),
-    standby
-      ? tile(t`Second site`, standby.name, t`lag: ${orUnknown(standby.lag_seconds, formatSpan)}`)
-      : tile(t`Second site`, t`None`, null),
+    standby && tile(t`Second site`, standby.name, t`lag: ${orUnknown(standby.lag_seconds, formatSpan)}`),
   );
 }
 
-/** @param {StorageNode} node @param {boolean} showsSite */
-function nodeCells(node, showsSite) {
+/** @param {StorageNode} node @param {Cluster} cluster */
+function nodeCells(node, { nodes, second_site }) {
+  const isOneOfMany = nodes.length > 1;
   const [mood, state] = NODE_STATES[node.state] ?? ["warning", node.state];
   const used = node.used_percent !== null && [formatPercent(node.used_percent), bar(node.used_percent, 100)];
   return {
-    [t`Node`]: [node.name, aside(joined(showsSite && node.site, node.zone))],
+    [t`Node`]: [node.name, isOneOfMany && aside(joined(second_site && node.site, node.zone))],
     [t`State`]: badge(mood, state),
     [t`Disk used by mail`]: used,
     [t`Disk free`]: node.free_bytes !== null && formatSize(node.free_bytes),
-    [t`Groups led`]: t`${node.leads} of ${node.replicas}`,
+    [t`Groups led`]: isOneOfMany && t`${node.leads} of ${node.replicas}`,
     [t`Version`]: node.version,
   };
 }
@@ -90,7 +89,23 @@ function changesCard({ moves, splits }) {
     [t`Slots left`]: new_group !== null && formatCount(slots_left),
     [t`Waits because`]: waits_because && english(waits_because),
   }));
-  return card(t`Moves and splits`, null, moving, splitting, !moving && !splitting && hint(t`No group is moving or splitting.`));
+  return Boolean(moving || splitting) && card(t`Moves and splits`, null, moving, splitting);
+}
+
+/** The demo's customers with a problem, as far as they still exist. */
+async function storyCard() {
+  const story = {
+    "luc.bernard@brasserie.example": t`A thief has guessed his password. Secure the account.`,
+    "ines.costa@studio.example": t`Her account is full. Find out what takes the space.`,
+    "anne.martin@brasserie.example": t`She has deleted mail by mistake. Get it back.`,
+  };
+  const links = Object.entries(story).map(
+    async ([address, text]) =>
+      Boolean(await getVisible(pathOf("accounts", address)).catch(() => null)) &&
+      element("a", { href: `#${pathOf("find", address)}` }, element("strong", {}, address), aside(text)),
+  );
+  const found = present(await Promise.all(links));
+  return found.length > 0 && card(t`Try the help desk`, null, box("tasks story", found));
 }
 
 async function homeScreen() {
@@ -103,14 +118,15 @@ async function homeScreen() {
     counted(cluster.groups, t`group|groups`),
   );
   const problems = cluster.findings.length;
-  const nodes = table(cluster.nodes, "", (node) => nodeCells(node, cluster.second_site !== null));
+  const nodes = table(cluster.nodes, "", (node) => nodeCells(node, cluster));
   return [
     titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
     outage(cluster),
+    SITE.isDemo && !problems && (await storyCard()),
     ...verdict(cluster),
     hint(rich`Checked at ${moment(new Date().toISOString())}.`),
     figures(site),
-    card(t`Storage nodes`, hint(size), nodes),
+    card(t`Storage nodes`, cluster.nodes.length > 1 && hint(size), nodes),
     changesCard(cluster),
   ];
 }

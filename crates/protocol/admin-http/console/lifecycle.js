@@ -84,9 +84,40 @@ function restoreAccountButton(account) {
   return may("provision") && rowButton(t`Restore`, account.address, restore);
 }
 
+/** @param {{id: string, address: string}} account */
+function purgeAccountButton(account) {
+  const { address } = account;
+  const purge = () =>
+    ask({
+      title: t`Erase ${address} permanently?`,
+      text: t`Its mail cannot be restored here afterwards. Backups keep it until they expire.`,
+      fields: field(t`Type its address to confirm`, "address"),
+      verb: t`Erase`,
+      isDestructive: true,
+      action: async (typed) => {
+        if (typed.address.trim().toLowerCase() !== address) throw new Error(t`That is not ${address}.`);
+        await call("POST", accountPath(account, "purge"));
+        setLocation(domainOf(address) ? pathOf("domains", domainOf(address), "removed-accounts") : "/domains");
+      },
+      done: t`Erased ${address}.`,
+    });
+  return may("site") && rowButton(t`Erase`, address, purge);
+}
+
+/** The console shows no body, so an export is a command. @param {Account} account */
+function showExport({ id, address }) {
+  const quoted = `'${address.replaceAll("'", "'\\''")}'`;
+  tell(
+    t`Export ${address}`,
+    paragraph(t`The site's operator runs this command on a storage node. It writes the mail to a directory.`),
+    copyable(`facteur export --to maildir:export-${id} -- ${quoted}`),
+  );
+}
+
 /** @param {Account} account */
 function lifecycleCard(account) {
   return card(t`Manage the account`, [
+    button(t`Export`, () => showExport(account)),
     button(t`Rename`, () => renameAccount(account)),
     account.state === "active"
       ? button(t`Suspend`, () => suspendAccount(account), "problem")

@@ -29,7 +29,18 @@ function loginFields() {
   ];
 }
 
-function loginScreen() {
+/** A reverse proxy for users publishes only their part of the API. */
+async function offersStaffLogin() {
+  const probe = fetch(`${BASE_URL}/v1/openapi.json`, {
+    method: "HEAD",
+    credentials: "omit",
+    signal: AbortSignal.timeout(PATIENCE_MS),
+  });
+  return probe.then(({ status }) => ![403, 404].includes(status)).catch(() => true);
+}
+
+async function loginScreen() {
+  const hasTabs = SITE.selfService && (!wantsOwnAccount() || (await offersStaffLogin()));
   const { provider } = SITE;
   const failure = box("", Boolean(current.failure) && errorNotice(current.failure));
   current.failure = null;
@@ -46,7 +57,7 @@ function loginScreen() {
     "section",
     { class: "login" },
     heading(t`Log in`),
-    SITE.selfService && tabBar(tabs, wantsOwnAccount() ? "/me" : "/staff"),
+    hasTabs && tabBar(tabs, wantsOwnAccount() ? "/me" : "/staff"),
     form,
     provider && button(t`Use single sign-on`, () => visitProvider(provider).catch(fail)),
     aside(t`On a shared computer, log out when you are done.`),

@@ -1,6 +1,7 @@
 // Shows the screen that the location names: #/KIND/NAME/TAB?QUERY, or #/me/TASK?QUERY.
 
 const PATIENCE_MS = 2000;
+const HOME_REFRESH_MS = 30_000;
 let latestRender = 0;
 
 function route() {
@@ -36,6 +37,7 @@ async function chosenScreen() {
   const name = decodeURIComponent(route().name);
   if (isOwner()) return userScreen(name);
   if (kind === "tokens") return tokensScreen();
+  if (kind === "remove-mail" && may("site")) return siteRemovalScreen();
   switch (name && kind) {
     case "accounts":
       return accountScreen(name);
@@ -46,8 +48,28 @@ async function chosenScreen() {
     case "find":
       return name.includes("@") ? addressScreen(name) : nameScreen(name);
     default:
-      return kind !== "domains" && isSiteStaff() ? homeScreen() : domainsScreen();
+      if (currentSection() === "/cluster") return homeScreen();
+      return currentSection() === "/find" ? searchScreen() : domainsScreen();
   }
+}
+
+/** Returns the path of the menu's entry to which the location belongs. Each role begins where its work does. */
+function currentSection() {
+  const { kind } = route();
+  if (["find", "tokens", "remove-mail"].includes(kind) || (kind === "cluster" && isSiteStaff())) return `/${kind}`;
+  if (["domains", "accounts", "teams"].includes(kind)) return "/domains";
+  if (current.login?.role === "help-desk") return "/find";
+  return isSiteStaff() ? "/cluster" : "/domains";
+}
+
+/** Keeps the page of the cluster current, without moving the focus or dimming it. */
+async function refreshHome() {
+  const number = latestRender;
+  const isIdle = () =>
+    number === latestRender && !document.querySelector("dialog, main[aria-busy=true], main :is(a, button):focus");
+  if (document.hidden || !isLoggedInHere() || isOwner() || currentSection() !== "/cluster" || !isIdle()) return;
+  const content = await homeScreen().catch((error) => [titleBar(t`Cluster`, null), errorNotice(error)]);
+  if (isIdle() && getSelection()?.isCollapsed !== false) fill(byId("screen"), content);
 }
 
 /** Replaces the screen. On the same subject, the focus stays on the control with the same text. @param {Content} content */
@@ -60,7 +82,7 @@ function showScreen(content) {
   document.title = joined(title?.textContent ?? null, main.querySelector("[aria-current]")?.textContent ?? null, SITE.name);
   // Someone is already typing the next search.
   if (focused instanceof HTMLInputElement && focused.isConnected && focused.value) return;
-  if (isLoggedInHere()) focusLike(oldTitle === title?.textContent ? focused : null);
+  if (isLoggedInHere() && !main.querySelector("[role=search]")) focusLike(oldTitle === title?.textContent ? focused : null);
   else main.querySelector("input")?.focus();
 }
 
@@ -84,6 +106,8 @@ async function render() {
   // A slow response must not replace a later screen.
   if (number !== latestRender) return;
   showBanner();
+  for (const entry of byId("banner").querySelectorAll("nav a"))
+    entry.ariaCurrent = entry.getAttribute("href") === `#${currentSection()}` ? "page" : null;
   showScreen(content);
   fill(byId("waiting"));
   byId("screen").ariaBusy = "false";
@@ -91,8 +115,9 @@ async function render() {
 
 function staffMenu() {
   const entries = [
-    isSiteStaff() && link("/staff", t`Cluster`),
+    isSiteStaff() && link("/cluster", t`Cluster`),
     link("/domains", t`Domains`),
+    may("site") && link("/remove-mail", t`Remove mail`),
     may("site") && link("/tokens", t`Tokens`),
   ];
   return element("nav", { "aria-label": t`Main menu` }, entries);
@@ -133,6 +158,7 @@ async function start() {
     render();
   });
   followOtherTabs();
+  setInterval(refreshHome, HOME_REFRESH_MS);
   await render();
 }
 

@@ -1,23 +1,53 @@
-// Removes mail from an account or a domain: count, confirm, and undo.
+// Removes mail from an account, a domain or all domains: count, confirm, and undo.
 
-/** @typedef {{name: string, path: string, isAccount?: boolean}} Scope An account or a domain. */
+/** @typedef {{name: string, paths: () => Promise<string[]>, isAccount?: boolean}} Scope An account, a domain, or all domains. */
 
 const FAILURES_SHOWN_MAX = 20;
 const MATCHES_SHOWN_MAX = 50;
-/** What a help desk may clear. */
-const CLUTTER = [
-  { label: t`Trash`, phrase: t`in Trash (without its subfolders)`, selection: { mailbox: "\\Trash" } },
-  { label: t`Junk`, phrase: t`in Junk (without its subfolders)`, selection: { mailbox: "\\Junk" } },
-  { label: t`Marked as deleted`, phrase: t`marked as deleted`, selection: { marked_deleted: true } },
-  { label: t`Duplicates`, phrase: t`with an older copy in the same folder`, selection: { duplicates: true } },
-];
+const THROTTLED_PAUSE_MS = 1000;
+
+/** @param {string} name @param {string} path @returns {Scope} */
+function scopeAt(name, path, isAccount = false) {
+  return { name, paths: async () => [path], isAccount };
+}
+
+/** @returns {Scope} */
+function allDomains() {
+  const paths = async () => {
+    /** @type {Domain[]} */
+    const domains = await allItems("/domains");
+    return domains.filter(({ accounts }) => accounts > 0).map(({ name }) => pathOf("domains", name));
+  };
+  return { name: t`all domains`, paths };
+}
+
+/** A walk through thousands of domains can exceed the rate limit. @param {string} path @param {object} body @returns {Promise<Totals & {searched: number, next: string?}>} */
+function postPatiently(path, body) {
+  return call("POST", path, body).catch(async (error) => {
+    if (error.code !== "throttled") throw error;
+    await new Promise((resolve) => setTimeout(resolve, THROTTLED_PAUSE_MS));
+    return postPatiently(path, body);
+  });
+}
+
+/** @param {Totals} sum @param {Totals} page */
+function addPage(sum, page) {
+  sum.accounts += page.accounts;
+  sum.messages += page.messages;
+  sum.gone += page.gone;
+  sum.withheld += page.withheld ?? 0;
+  sum.evicted_bytes += page.evicted_bytes ?? 0;
+  sum.evicted_messages += page.evicted_messages ?? 0;
+  for (const match of page.matches ?? []) addMatch(sum.matches, match);
+  sum.failures.push(...page.failures);
+}
 
 /**
- * Sends a request for each page of the scope's accounts, and adds up the results.
- * @param {string} path @param {(sum: Totals) => object} bodyAfter @param {Element} [progress]
+ * Sends a request for each page of accounts under these paths, and adds up the results. `affected` has the paths with such mail.
+ * @param {string[]} paths @param {"remove" | "undo"} verb @param {(sum: Totals) => object} bodyAfter @param {Element} [progress]
  */
-async function walk(path, bodyAfter, progress) {
-  /** @type {Totals} */
+async function walk(paths, verb, bodyAfter, progress) {
+  /** @type {Found} */
   const sum = {
     accounts: 0,
     messages: 0,
@@ -27,24 +57,29 @@ async function walk(path, bodyAfter, progress) {
     evicted_messages: 0,
     matches: [],
     failures: [],
+    affected: [],
   };
   let searched = 0;
-  let after = null;
-  do {
-    /** @type {Totals & {searched: number, next: string?}} */
-    const page = await call("POST", withQuery(path, { after }), bodyAfter(sum));
-    sum.accounts += page.accounts;
-    sum.messages += page.messages;
-    sum.gone += page.gone;
-    sum.withheld += page.withheld ?? 0;
-    sum.evicted_bytes += page.evicted_bytes ?? 0;
-    sum.evicted_messages += page.evicted_messages ?? 0;
-    for (const match of page.matches ?? []) addMatch(sum.matches, match);
-    sum.failures.push(...page.failures);
-    searched += page.searched;
-    after = page.next;
-    if (progress && after) fill(progress, t`Searched ${counted(searched, t`account|accounts`)} so far. Keep this page open.`);
-  } while (after);
+  const visit = async (/** @type {string} */ path) => {
+    let after = null;
+    do {
+      const page = await postPatiently(withQuery(`${path}/mail/${verb}`, { after }), bodyAfter(sum));
+      addPage(sum, page);
+      if ((page.messages || page.withheld || page.failures.length) && sum.affected.at(-1) !== path) sum.affected.push(path);
+      searched += page.searched;
+      after = page.next;
+      if (progress && (after || paths.length > 1))
+        fill(progress, t`Searched ${counted(searched, t`account|accounts`)} so far. Keep this page open.`);
+    } while (after);
+  };
+  for (const path of paths) {
+    await visit(path).catch((error) => {
+      // One domain's outage must not keep the campaign in all others.
+      if (paths.length > 1 && error.code === "unavailable")
+        sum.failures.push({ account: decodeURIComponent(path.replace("/domains/", "*@")), reason: error.message });
+      else if (paths.length === 1 || !["no_such_removal", "no_such_domain"].includes(error.code)) throw error;
+    });
+  }
   return sum;
 }
 
@@ -96,13 +131,13 @@ function failureList({ failures }) {
 
 /** @param {Scope} scope @param {object} selection @param {string} phrase @param {Element} [progress] */
 async function countMail(scope, selection, phrase, progress) {
-  const found = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, evict: scope.isAccount }), progress);
+  const found = await walk(await scope.paths(), "remove", () => ({ ...selection, evict: scope.isAccount }), progress);
   if (found.messages || found.withheld) confirmRemoval(scope, selection, phrase, found);
   else if (found.failures.length) tell(t`The search is incomplete`, failureList(found));
   else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`));
 }
 
-/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
+/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Found} found */
 function confirmRemoval(scope, selection, phrase, found) {
   const progress = progressLine();
   const name = { value: `removal-${randomCode(2)}`, pattern: "[A-Za-z0-9._\\-]{1,64}" };
@@ -111,34 +146,37 @@ function confirmRemoval(scope, selection, phrase, found) {
     text: sentences(
       t`This is the mail ${phrase}.`,
       found.accounts > 1 && t`It is in ${counted(found.accounts, t`account|accounts`)}.`,
-      t`You can undo this as long as deleted mail is kept.`,
+      isOwner() ? t`You can get it back for a while, as deleted mail.` : t`You can undo this as long as deleted mail is kept.`,
     ),
     fields: [
       ...removalPreview(found),
       ...failureList(found),
-      field(t`Removal ID`, "id", name, t`An undo needs it. Letters, digits and . - _`),
+      !isOwner() && field(t`Removal ID`, "id", name, t`An undo needs it. Letters, digits and . - _`),
       progress,
     ],
     verb: t`Remove mail`,
     isDestructive: true,
-    action: async ({ id, evict }) => {
+    action: async ({ id = name.value, evict }) => {
       const bodyAfter = (/** @type {Totals} */ sum) => ({
         ...selection,
         id,
         evict: Boolean(evict),
         expect: found.messages - sum.messages,
       });
-      const removed = await walk(`${scope.path}/mail/remove`, bodyAfter, progress).catch((error) => {
+      const removed = await walk(found.affected, "remove", bodyAfter, progress).catch((error) => {
+        if (isOwner()) throw error;
         throw new Error(
           sentences(error.message, t`Count again to see what is left. The ID ${id} undoes any part that was removed.`),
         );
       });
+      const title = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
+      if (isOwner()) return tell(title, failureList(removed));
       const left = await laterCopies(scope, selection, progress);
       tell(
-        t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`,
+        title,
         failureList(removed),
         left && notice("warning", left),
-        paragraph(t`This ID undoes the removal. Note it in the ticket.`),
+        paragraph(t`This ID undoes the removal. Note it down.`),
         copyable(id),
         box(
           "row",
@@ -155,8 +193,10 @@ function confirmRemoval(scope, selection, phrase, found) {
  */
 async function laterCopies(scope, selection, progress) {
   if (!("before" in selection)) return null;
-  const left = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, before: undefined }), progress).catch(() => null);
-  if (!left) return t`Copies that arrived after the count could not be searched for. Count again.`;
+  const count = async () => walk(await scope.paths(), "remove", () => ({ ...selection, before: undefined }), progress);
+  const left = await count().catch(() => null);
+  if (!left || (!left.messages && left.failures.length))
+    return t`Copies that arrived after the count could not be searched for. Count again.`;
   return left.messages
     ? t`Still there: ${counted(left.messages, t`message|messages`)}. Have the sender blocked, and count again.`
     : null;
@@ -170,7 +210,7 @@ function undoRemoval(scope, knownId = "") {
     fields: [field(t`Removal ID`, "id", { value: knownId }, t`The history of an affected account shows it.`), progress],
     verb: t`Undo`,
     action: async ({ id }) => {
-      const undone = await walk(`${scope.path}/mail/undo`, () => ({ id: id.trim() }), progress);
+      const undone = await walk(await scope.paths(), "undo", () => ({ id: id.trim() }), progress);
       if (!undone.messages && !undone.gone && !undone.withheld && !undone.failures.length)
         throw new Error(t`There is nothing to undo. Check the ID.`);
       const gone =
@@ -187,42 +227,76 @@ function findMessage(scope) {
     title: t`Find a message in ${scope.name}`,
     text: t`This only counts its copies. You confirm their removal next.`,
     fields: [
-      field(t`Message-ID`, "id", {}, t`The whole value of that header, such as <1234@example.net>.`),
+      may("site") && optionalField(t`Sender`, "sender", {}, t`A part of the address or name.`),
+      may("site") && optionalField(t`Subject`, "subject", {}, t`A part of it.`),
+      field(t`Message-ID`, "id", { required: !may("site") }, t`The whole value of that header, such as <1234@example.net>.`),
       field(t`Arrived since`, "since", { type: "datetime-local", value: toLocalTime(Date.now() - 7 * DAY_MS) }),
       progress,
     ],
     verb: t`Count`,
-    action: ({ id, since }) => {
+    action: async (values) => {
+      const [sender, subject, message_id] = [values.sender, values.subject, values.id].map((text) => text?.trim() || undefined);
+      const phrase = joined(
+        sender ? t`from ${sender}` : null,
+        subject ? t`with ${subject} in its subject` : null,
+        message_id ? t`with the Message-ID ${message_id}` : null,
+      );
+      if (!phrase) throw new Error(t`Enter a sender, a subject or a Message-ID.`);
       // With a fixed end, copies that arrive after the count cannot exceed it.
-      const selection = { message_id: id.trim(), since: fromLocalTime(since), before: new Date().toISOString() };
-      return countMail(scope, selection, t`with the Message-ID ${id.trim()}`, progress);
+      const period = { since: fromLocalTime(values.since), before: new Date().toISOString() };
+      return countMail(scope, { sender, subject, message_id, ...period }, phrase, progress);
     },
   });
 }
 
-/** @param {Account} account */
-function clutterCard(account) {
-  const scope = { name: account.address, path: accountPath(account), isAccount: true };
-  const choices = CLUTTER.map(({ label, phrase, selection }) => button(label, () => countMail(scope, selection, phrase)));
+/** Clears Trash or Junk. Its subfolders are named first. @param {Scope} scope @param {Mailbox[]} folders @param {string} use */
+function clearButton(scope, folders, use) {
+  const own = folders.filter(({ special_use }) => special_use.includes(use));
+  const names = folders.map(({ name }) => name).filter((name) => own.some((one) => name.startsWith(`${one.name}/`)));
+  const folder = own.map(({ name }) => name).join(", ");
+  const phrase = names.length ? t`in ${folder} and its subfolders (${names.sort().join(", ")})` : t`in ${folder}`;
+  const label = use === "\\Trash" ? t`Empty Trash` : t`Empty Junk`;
+  return own.length > 0 && button(label, () => countMail(scope, { mailbox: use, subfolders: names.length > 0 }, phrase));
+}
+
+/** @param {Account} account @param {Mailbox[]} folders */
+function clutterCard(account, folders) {
+  const scope = scopeAt(account.address, accountPath(account), true);
+  const hasHidden = folders.some((folder) => folder.marked_deleted);
   return card(
     t`Free up space`,
-    button(t`Undo a removal`, () => undoRemoval(scope)),
-    hint(t`Choose what to clear. Subfolders stay. You see the number of messages before anything is removed.`),
-    box("row", choices, may("provision") && button(t`By Message-ID`, () => findMessage(scope))),
+    !isOwner() && button(t`Undo a removal`, () => undoRemoval(scope)),
+    hint(t`You see the number of messages before anything is removed.`),
+    box(
+      "row",
+      clearButton(scope, folders, "\\Trash"),
+      clearButton(scope, folders, "\\Junk"),
+      hasHidden && button(t`Marked as deleted`, () => countMail(scope, { marked_deleted: true }, t`marked as deleted`)),
+      !isOwner() && button(t`Duplicates`, () => countMail(scope, { duplicates: true }, t`with an older copy in the same folder`)),
+      may("provision") && button(t`Find message`, () => findMessage(scope)),
+    ),
   );
 }
 
-/** @param {Domain} domain */
-async function removalTab({ name }) {
-  const scope = { name, path: pathOf("domains", name) };
+/** @param {Scope} scope */
+function campaignCard(scope) {
   return card(
     t`Remove a message from all accounts`,
     null,
-    hint(t`For phishing, or mail that was sent by mistake. Ask a recipient for the Message-ID in its headers.`),
+    hint(t`For phishing, or mail that was sent by mistake.`),
     box(
       "row",
       button(t`Find message`, () => findMessage(scope), "primary"),
       button(t`Undo a removal`, () => undoRemoval(scope)),
     ),
   );
+}
+
+/** @param {Domain} domain */
+async function removalTab({ name }) {
+  return campaignCard(scopeAt(name, pathOf("domains", name)));
+}
+
+function siteRemovalScreen() {
+  return [heading(t`Remove mail from all domains`), campaignCard(allDomains())];
 }

@@ -1,21 +1,20 @@
-// Finds an account or team by any of its addresses, and accounts and domains by their beginning.
+// Finds an account or team by any of its addresses, accounts by a part of theirs, and domains by their beginning.
 
-/** A search without a domain looks into this many, and shows this many accounts of each. */
-const SEARCHED_DOMAINS_MAX = 20;
+/** A search without a domain looks into this many of the largest, and shows this many accounts of each. */
+const SEARCHED_DOMAINS_MAX = 30;
 const FOUND_MAX = 20;
 
 function searchForm() {
-  const label = t`Address or domain`;
+  const label = t`Name, address or domain`;
   const text = input({
     type: "search",
     name: "text",
     required: true,
-    inputmode: "email",
     placeholder: label,
     "aria-label": label,
   });
   return onSubmit(element("form", { role: "search" }, text, element("button", {}, t`Find`)), () => {
-    // Tickets often have the form "Anna <anna@example.org>".
+    // Requests often have the form "Anna <anna@example.org>".
     const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim().replace(/^@|@$/g, "");
     text.value = "";
     go(pathOf("find", wanted));
@@ -35,30 +34,61 @@ function getVisible(path) {
 /** Like `getVisible`, for one of many lookups: gives `undefined` instead of waiting for an unavailable group. @param {string} path */
 function getUnlessSlow(path) {
   const late = new Promise((resolve) => setTimeout(resolve, 2 * PATIENCE_MS));
-  return Promise.race([getVisible(path).catch((error) => (error.code === "unavailable" ? undefined : Promise.reject(error))), late]);
+  return Promise.race([
+    getVisible(path).catch((error) => (error.code === "unavailable" ? undefined : Promise.reject(error))),
+    late,
+  ]);
 }
 
-/** Lists the accounts of a domain that begin with a text. @param {string} domain @param {string} prefix */
-async function accountsBeginning(domain, prefix) {
-  const path = pathOf("domains", domain, "accounts");
-  /** @type {Page<Account>?} */
-  const page = await unlessPending(get(path, { order: "address", prefix, limit: String(FOUND_MAX), ...PARTIAL })).catch((error) => {
+/** Returns `null` while the domain has no sorted list. @param {string} domain @param {Query} filter @returns {Promise<Page<Account>?>} */
+function matchingAccounts(domain, filter) {
+  const query = { order: "address", ...filter, limit: String(FOUND_MAX), ...PARTIAL };
+  return unlessPending(get(pathOf("domains", domain, "accounts"), query)).catch((error) => {
     // The matches in other domains are still worth showing.
     if (error.code === "unavailable") return { items: [], next: null, partial: true };
     return error.status === 404 ? { items: [], next: null } : Promise.reject(error);
   });
-  const more = page?.next && paragraph(link(withQuery(path, { prefix }), t`More in ${domain}`));
+}
+
+/** Lists the accounts of a domain that begin with a text. @param {string} domain @param {string} prefix */
+async function accountsBeginning(domain, prefix) {
+  const page = await matchingAccounts(domain, { prefix });
+  const more = page?.next && paragraph(link(withQuery(pathOf("domains", domain, "accounts"), { prefix }), t`More in ${domain}`));
   const note = page ? more : hint(t`In ${domain}, only whole addresses can be found for now.`);
   return { accounts: page?.items ?? [], note, partial: page?.partial };
 }
 
-/** Returns the domains in which to look for a name, and whether those are all. @returns {Promise<{names: string[], isAll: boolean, partial?: boolean}>} */
+/** Lists the accounts of a domain that have the words of a name, such as anne.martin for "Anne Martin". @param {string} domain @param {string} name */
+async function accountsLike(domain, name) {
+  const words = name
+    .normalize("NFD")
+    .replace(/\p{M}/gu, "")
+    .split(/[\s,]+/, 8)
+    .filter(Boolean);
+  const page = words.length ? await matchingAccounts(domain, { contains: words.join(" ") }) : null;
+  if (page && !page.next && words.join(" ") === name) return { accounts: page.items, note: null, partial: page.partial };
+  // The beginning finds any address, however large the domain is, and with its accents.
+  const beginning = await accountsBeginning(domain, name.replace(/\s+/g, "."));
+  const others = (page?.items ?? []).filter(({ id }) => !beginning.accounts.some((known) => known.id === id));
+  const cut = page?.next && hint(t`In ${domain}, the search inside addresses was cut short. Type the beginning of the address.`);
+  return {
+    accounts: [...beginning.accounts, ...others],
+    note: beginning.note || cut,
+    partial: beginning.partial || page?.partial,
+  };
+}
+
+/** Returns the domains in which to look for a name, and whether those are all. */
 async function searchedDomains() {
-  const own = current.login?.domains ?? [];
-  if (own.length) return { names: own.slice(0, SEARCHED_DOMAINS_MAX), isAll: own.length <= SEARCHED_DOMAINS_MAX };
   /** @type {Page<Domain>} */
-  const { items, next, partial } = await get("/domains", { limit: String(SEARCHED_DOMAINS_MAX), ...PARTIAL });
-  return { names: next ? [] : items.map(({ name }) => name), isAll: !next, partial };
+  const { items, next, partial } = await get("/domains", { largest: "true", limit: String(SEARCHED_DOMAINS_MAX), ...PARTIAL });
+  return { names: items.map(({ name }) => name), isAll: !next, partial };
+}
+
+/** @param {string[]} names @param {string} name */
+function coverage(names, name) {
+  const advice = t`Only the ${names.length} largest domains were searched. For another, add it, as in ${`${name}@example.org`}.`;
+  return element("details", {}, element("summary", { class: "hint" }, advice), hint(names.toSorted().join(", ")));
 }
 
 /** @param {string} prefix @returns {Promise<string[]>} */
@@ -68,11 +98,12 @@ async function domainsBeginning(prefix) {
   return items.map(({ name }) => name).filter((name) => name.startsWith(prefix));
 }
 
-/** Looks for a domain, an account's ID, or the beginning of an address or domain. @param {string} text @returns {Promise<Content>} */
+/** Looks for a domain, an account's ID, a part of an address, or the beginning of a domain. @param {string} text @returns {Promise<Content>} */
 async function nameScreen(text) {
   const hash = location.hash;
   const name = text.toLowerCase();
   const own = current.login?.domains ?? [];
+  const isOneWord = !/\s/.test(name);
   // To a customer's staff, anne.martin is a person. Asking for such a domain would be logged as a denial.
   const mayBeDomain = isSiteStaff() || own.includes(name) || /[^ -~]/.test(name);
   /** @type {Domain | null | undefined} */
@@ -90,14 +121,15 @@ async function nameScreen(text) {
   const { names, isAll, partial } = await searchedDomains();
   const [domains, held, lists] = await Promise.all([
     domainsBeginning(name),
-    Promise.all(names.map((one) => getUnlessSlow(pathOf("addresses", `${name}@${one}`)))),
-    Promise.all(names.map((one) => accountsBeginning(one, name))),
+    Promise.all((isOneWord ? names : []).map((one) => getUnlessSlow(pathOf("addresses", `${name}@${one}`)))),
+    Promise.all(names.map((one) => accountsLike(one, name))),
   ]);
   const accounts = lists.flatMap((list) => list.accounts).sort((one, other) => one.address.localeCompare(other.address, LOCALE));
   /** @type {string[]} */
   const exact = held.flatMap((one) => one?.address ?? []);
   const isPartial = partial || [domain, account, ...held].includes(undefined) || lists.some((list) => list.partial);
-  if (isAll && !isPartial && exact.length === 1 && accounts.every(({ address }) => address === exact[0])) return addressScreen(exact[0]);
+  if (isAll && !isPartial && exact.length === 1 && accounts.every(({ address }) => address === exact[0]))
+    return addressScreen(exact[0]);
   const others = exact.filter((address) => !accounts.some((listed) => listed.address === address));
   const isEmpty = !isPartial && !accounts.length && !others.length && !domains.length && lists.every(({ note }) => !note);
   const results = [
@@ -106,12 +138,18 @@ async function nameScreen(text) {
     ...lists.map(({ note }) => note),
     table(others, "", (address) => ({ [t`Alias, team or removed account`]: link(pathOf("find", address), address) })),
     table(domains, "", (one) => ({ [t`Domain`]: link(pathOf("domains", one), one) })),
-    !isAll && hint(t`There are too many domains to search them all. Add one, as in ${`${name}@example.org`}.`),
-    isAll &&
-      isEmpty &&
-      hint(t`No account begins like this. Check the spelling and the accents. An alias or team needs its whole name.`),
+    isEmpty && hint(t`No address has this. Check the spelling. An alias or team needs its whole name.`),
+    !isAll && coverage(names, name.replace(/\s+/g, ".")),
   ];
   return [breadcrumbs(), heading(text), element("section", {}, results)];
+}
+
+/** The help desk's first screen. */
+function searchScreen() {
+  return [
+    heading(t`Find a customer`),
+    element("section", { class: "narrow" }, searchForm(), hint(t`Such as Anne Martin, anne@example.org or example.org.`)),
+  ];
 }
 
 /** @param {Holder} holder */
@@ -150,7 +188,7 @@ async function lookUpSomehow(address) {
   if (early !== undefined) return direct;
   const listed = accountsBeginning(domainOf(address), address.replace(/@.*/, "")).then(({ accounts }) => {
     const account = accounts.find((one) => one.address === address.toLowerCase());
-    return account ? { holder: { id: account.id, address: account.address, team: false, removed: false } } : direct;
+    return account ? { address, holder: { id: account.id, address: account.address, team: false, removed: false } } : direct;
   });
   return Promise.race([direct, listed.catch(() => direct)]);
 }
@@ -165,7 +203,11 @@ async function addressScreen(address) {
   if (holder.removed) {
     return [
       breadcrumbs(domainOf(holder.address)),
-      titleBar(holder.address, badge("problem", t`Removed`), !holder.team && restoreAccountButton(holder)),
+      titleBar(
+        holder.address,
+        badge("problem", t`Removed`),
+        !holder.team && [restoreAccountButton(holder), purgeAccountButton(holder)],
+      ),
       !holder.team && hint(t`The domain's administrator can restore this account until its retention period ends.`),
     ];
   }

@@ -44,11 +44,17 @@ function issueToken(domain = "") {
 }
 
 /** @param {string} name */
-function revokeToken(name) {
+async function revokeToken(name) {
+  /** @type {Token[]} */
+  const all = await allItems("/tokens");
+  const ending = new Set([name]);
+  // A set's iteration includes what is added meanwhile.
+  for (const issuer of ending) for (const token of all) if (token.issuer === issuer) ending.add(token.name);
+  const others = counted(ending.size - 1, t`other token|other tokens`);
   askToDelete(
     t`Revoke the token ${name}?`,
     t`Revoke`,
-    t`This also revokes every token that it has issued.`,
+    ending.size > 1 ? t`This also revokes what it has issued: ${others}.` : t`No other token ends with it.`,
     pathOf("tokens", name),
     t`Revoked ${name}.`,
   );

@@ -66,3 +66,4 @@
  *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster
  */
 /** @typedef {{cluster: Cluster, totals: {domains: number, accounts: number}?}} Site */
+/** @typedef {Totals & {affected: string[]}} Found */

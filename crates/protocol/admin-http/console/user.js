@@ -16,7 +16,11 @@ const TASKS = {
   },
   devices: { title: t`Set up a device`, summary: t`Read your mail on a phone or computer.`, view: deviceTask },
   "deleted-mail": { title: t`Get back deleted mail`, summary: t`Restore messages and folders.`, view: deletedTab },
-  folders: { title: t`What takes the space?`, summary: t`See the size of each folder.`, view: foldersTab },
+  folders: {
+    title: t`What takes the space?`,
+    summary: t`See the size of each folder, and empty Trash and Junk.`,
+    view: foldersTab,
+  },
   history: { title: t`Where did my mail go?`, summary: t`See what arrived, was moved or was deleted.`, view: historyTab },
 };
 

@@ -17,6 +17,8 @@ use crate::problem::Problem;
 use crate::routes::Routes;
 use crate::views::{Account, Page, Time};
 
+const WORDS_MAX: usize = 8;
+
 /// Selects and orders accounts.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -27,6 +29,8 @@ pub(crate) struct AccountFilter {
     order: Option<Order>,
     /// With `order=address`: the beginning of the address, without the domain.
     prefix: Option<String>,
+    /// With `order=address`: words that the address has anywhere before its domain. A page covers at most 4,000 addresses.
+    contains: Option<String>,
     /// The `next` of the previous page.
     after: Option<String>,
     /// Maximum number of items.
@@ -62,6 +66,15 @@ pub(crate) struct DomainSummary {
 impl AccountFilter {
     /// Returns `None` for the order by id.
     fn order(&self) -> Result<Option<ListOrder>, Problem> {
+        if let Some(words) = &self.contains {
+            let parts = Vec::from_iter(words.split_whitespace().map(str::to_lowercase));
+            return match (self.order, &self.prefix, parts.len()) {
+                (Some(Order::Address), None, 1..=WORDS_MAX) => Ok(Some(ListOrder::Containing(parts))),
+                _ => Err(Problem::invalid(
+                    "`contains` needs 1 to 8 words, `order=address` and no `prefix`",
+                )),
+            };
+        }
         Ok(match (self.order, self.prefix.as_deref().map(str::trim)) {
             (Some(Order::Address), Some(prefix)) if prefix.contains('@') => {
                 return Err(Problem::invalid("`prefix` must not have a domain"));

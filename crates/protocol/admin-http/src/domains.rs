@@ -31,6 +31,8 @@ struct DomainFilter {
     limit: Option<u16>,
     /// Leave out the domains that are unavailable, instead of failing.
     partial: Option<bool>,
+    /// Only the `limit` domains with the most accounts, which then are one page. It has a `next` if there are others.
+    largest: Option<bool>,
 }
 
 /// With whom users may share mailboxes.
@@ -220,6 +222,7 @@ async fn list_domains(
         after,
         limit,
         partial,
+        largest,
     }): Query<DomainFilter>,
 ) -> Result<Json<Page<Domain>>, Problem> {
     let paging = Paging { after, limit };
@@ -232,6 +235,12 @@ async fn list_domains(
     };
     domains.retain(|domain| Some(domain.name.as_str()) > paging.after.as_deref());
     domains.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    if largest == Some(true) {
+        if paging.after.is_some() {
+            return Err(Problem::invalid("`largest` has only one page"));
+        }
+        domains.sort_by_key(|domain| std::cmp::Reverse(domain.accounts));
+    }
     let items = domains.into_iter().take(usize::from(limit) + 1).map(Domain::from);
     Ok(Json(
         Page::of(items.collect(), limit, |domain| domain.name.clone()).with_partial(partial),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use crate::callers::Admin;
+use crate::callers::{Admin, Owner};
 use crate::input::{self, AccountPath, Body, DomainPath, Paging};
 use crate::problem::Problem;
 use crate::routes::Routes;
@@ -34,6 +34,8 @@ pub(crate) struct NewRemoval {
     before: Option<String>,
     /// A name, or a special use such as `\Junk`.
     mailbox: Option<String>,
+    /// Also the mailboxes below `mailbox`. Only for one account.
+    subfolders: bool,
     /// Only messages with `\Deleted`.
     marked_deleted: bool,
     /// Only messages whose mailbox has an older one with the same content, which gets their flags.
@@ -68,6 +70,7 @@ type Totals = Result<Json<RemovalPage>, Problem>;
 pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(remove_mail))
+        .routes(routes!(remove_own_mail))
         .routes(routes!(undo_removal))
         .routes(routes!(remove_domain_mail))
         .routes(routes!(undo_domain_removal))
@@ -93,6 +96,7 @@ async fn remove(ports: &Guard, scope: &AccountScope, new: NewRemoval) -> Totals 
         mailbox: new.mailbox,
         is_marked_deleted: new.marked_deleted,
         is_duplicate: new.duplicates,
+        includes_subfolders: new.subfolders,
     };
     let request = RemovalRequest {
         selection: Some(selection),
@@ -161,6 +165,15 @@ async fn remove_mail(
     Body(new): Body<NewRemoval>,
 ) -> Totals {
     remove(&ports, &AccountScope::Account(path.selector()?), new).await
+}
+
+/// Count or remove one's own `\Trash`, `\Junk`, `marked_deleted` or `duplicates`
+///
+/// The messages become deleted mail.
+#[utoipa::path(post, path = "/v1/me/mail/remove", tag = "self-service", security(("password" = [])), request_body = NewRemoval,
+    responses((status = 200, description = "The totals; see `failed`.", body = RemovalPage)))]
+async fn remove_own_mail(Owner(ports, account): Owner, Body(new): Body<NewRemoval>) -> Totals {
+    remove(&ports, &AccountScope::Account(account), new).await
 }
 
 /// Undo a removal in an account

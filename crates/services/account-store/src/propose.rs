@@ -200,10 +200,11 @@ impl AccountStore {
             return self.replication().propose(group, entry).await;
         };
         if self.history_retention().is_none() {
-            (by.actor, by.decisions) = (None, Vec::new());
+            (by.actor, by.decisions, by.tallies) = (None, Vec::new(), Vec::new());
         }
         let (tallies, actor) = (self.tallies().lock().take(account, entry.time), by.actor.clone());
-        by.tallies.clone_from(&tallies);
+        // Only an administrator can bring others, as the demo does for its past.
+        by.tallies.extend_from_slice(&tallies);
         policy.attribution = (by != Attribution::default()).then(|| Box::new(by));
         let reply = self.replication().propose(group, entry).await;
         match &reply {

@@ -17,6 +17,8 @@ use mailstore::{AccountId, ErrorKind, StoreError};
 use crate::AccountRouter;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 
+/// How many entries of the index a search for parts of an address scans for one page.
+const SCANNED_MAX: u16 = 4_000;
 /// How long a partial list waits for a group. An election takes less.
 const PATIENCE: Duration = Duration::from_secs(3);
 
@@ -28,7 +30,8 @@ impl AccountLists for AccountRouter {
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
         match &query.order {
-            ListOrder::Address(prefix) => self.page_by_address(name, prefix, query).await,
+            ListOrder::Address(prefix) => self.page_by_address(name, (prefix, &[]), query).await,
+            ListOrder::Containing(parts) => self.page_by_address(name, ("", parts), query).await,
             ListOrder::Ranked(ranking) => self.page_by_rank(name, *ranking, query).await,
         }
     }
@@ -87,7 +90,7 @@ impl AccountRouter {
     async fn page_by_address(
         &self,
         name: &DomainName,
-        prefix: &str,
+        (prefix, parts): (&str, &[String]),
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
         // No account has this ID.
@@ -101,27 +104,31 @@ impl AccountRouter {
         if !self.look_up_domain(name).await?.has_lists {
             return Ok(None);
         }
+        let scanned = if parts.is_empty() {
+            query.limit
+        } else {
+            SCANNED_MAX
+        };
         let page = self.at_leader(name.id().slot(), |node| async move {
-            node.domain_addresses(name, after, u32::from(query.limit) + 1)
-                .await
+            node.domain_addresses(name, after, u32::from(scanned) + 1).await
         });
         let page = page.await?;
         if !page.is_complete {
             return Ok(None);
         }
+        let is_wanted =
+            |local: &str| local.starts_with(prefix) && parts.iter().all(|part| local.contains(part));
         let mut entries = page.entries;
         entries.retain(|entry| entry.name.starts_with(prefix));
-        let has_more = entries.len() > usize::from(query.limit);
-        entries.truncate(query.limit.into());
+        let mut end = cut(&mut entries, scanned);
+        entries.retain(|entry| is_wanted(&entry.name));
+        end = cut(&mut entries, query.limit).or(end);
         let ids = Vec::from_iter(entries.iter().map(|entry| entry.account));
         let mut list = self.current_accounts(name, &ids, query).await?;
         // An interrupted rename leaves an account under its old name.
         list.accounts
-            .retain(|info| info.account.address.local_part().starts_with(prefix));
-        list.next = entries
-            .last()
-            .filter(|_| has_more)
-            .map(|last| format!("{}:{}", last.account, last.name));
+            .retain(|info| is_wanted(info.account.address.local_part()));
+        list.next = end;
         Ok(Some(list))
     }
 
@@ -179,6 +186,14 @@ impl AccountRouter {
         list.is_partial = !unavailable.is_empty();
         Ok(list)
     }
+}
+
+/// Keeps the first entries. If there were more, returns the cursor from which they follow.
+fn cut(entries: &mut Vec<NamedAccount>, count: u16) -> Option<String> {
+    let has_more = entries.len() > usize::from(count);
+    entries.truncate(count.into());
+    let last = entries.last().filter(|_| has_more)?;
+    Some(format!("{}:{}", last.account, last.name))
 }
 
 fn parse_cursor(text: &str) -> Result<NamedAccount, StoreError> {

@@ -288,6 +288,7 @@ fn for_switch(switch: ProtocolSwitch) -> Need {
 }
 
 /// Counts by sender or subject reveal mail. A help desk may clear out one account, and a domain's administrator may also name a message.
+/// Owners may do what a help desk may.
 fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
     let selection = removal.selection.clone().unwrap_or_default();
     let need = match &selection {
@@ -303,7 +304,8 @@ fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
         || "count".to_owned(),
         |most| format!("{}: at most {most}{eviction}", removal.id),
     );
-    logged(need, target_of(scope)).with(format!("{action}, {}", describe_selection(&selection)))
+    let call = logged(need, target_of(scope)).with(format!("{action}, {}", describe_selection(&selection)));
+    if need == Support { call.or_owner() } else { call }
 }
 
 fn for_scope(scope: &AccountScope) -> Need {

@@ -103,6 +103,9 @@ pub(crate) fn describe_selection(selection: &MailSelection) -> String {
         selection
             .is_marked_deleted
             .then(|| "marked as deleted".to_owned()),
+        selection
+            .includes_subfolders
+            .then(|| "with subfolders".to_owned()),
         selection.is_duplicate.then(|| "duplicates".to_owned()),
     ];
     Vec::from_iter(conditions.into_iter().flatten()).join(", ")

@@ -213,6 +213,7 @@ async fn owner_manages_only_own_credentials_and_forwarding() {
     let expected = names(&[
         "account_show account_set_secret account_secure app_password_add app_password_remove",
         "forward_set forward_change vacation_set account_inventory account_history deleted_list deleted_restore",
+        "mail_remove",
     ]);
     assert_eq!(allowed(&owner, &own.to_string()).await, expected);
     assert_eq!(allowed(&owner, &AccountId([2; 16]).to_string()).await, names(&[]));

@@ -115,7 +115,7 @@ impl ClusterBanner {
         if self.nodes >= FAULT_TOLERANT_NODES_MIN {
             text.push_str("try: kill -9 one storage node; mutt keeps working\n");
         }
-        text
+        text + &banner.console_line()
     }
 
     fn imap(&self, member: &Member) -> Option<SocketAddr> {

@@ -1,24 +1,21 @@
 //! Seeds the demo account and its mail through the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use accounts::AccountRouter;
 use consensus::Formats;
-use host::durable_file;
-use host::exit::{Exit, Failure, OrExit};
-use mailstore::GroupId;
-use mailstore::ports::{Administration, LeaderStatus, NodeStatus};
+use host::exit::{Exit, Failure};
+use mailstore::ports::{Administration, LeaderStatus};
 use pki::Certificates;
-use rpc::{AddressBook, NodeClient};
+use rpc::AddressBook;
 use server::compose::static_topology::StaticTopology;
 use server::compose::{ProcessContext, connections};
 use settings::Settings;
 use tls::Role;
 
-use super::super::mail::Destination;
-use super::super::{DELIVERED_FILE, account, health, mail};
+use super::super::{account, health, populate};
 use super::layout::DemoLayout;
 
 /// The name of this process in the cluster.
@@ -26,8 +23,6 @@ const NAME: &str = "demo";
 /// Timeout for every group to have a leader, covering process startup, table rebuilds and elections.
 const START_TIME_MAX: Duration = Duration::from_secs(120);
 const START_INTERVAL: Duration = Duration::from_millis(250);
-/// The leader may change during delivery.
-const DELIVERY_ATTEMPTS_MAX: usize = 5;
 
 /// Returns the supervisor's context as a cluster administrator.
 ///
@@ -60,70 +55,34 @@ pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext
 /// Fails if the cluster does not come up or rejects a request.
 pub async fn seed(context: &ProcessContext, admin_socket: Option<&Path>) -> Result<String, Failure> {
     let router = connections::router(context, Role::Admin, None)?;
-    leaders(context, &router).await?;
+    await_leaders(context, &router).await?;
     health::wait(admin_socket).await;
     let password = account::password(&context.data)?;
-    let account = account::ensure(&router, &password).await?;
-    let marker = context.data.join(DELIVERED_FILE);
-    if !marker.exists() {
-        deliver(context, &router, account).await?;
-        durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
+    let delivery = connections::router(context, Role::Lmtp, None)?;
+    if populate(&context.data, (&router, &delivery), &password).await? {
         // One node may still lack the mail.
         health::wait(admin_socket).await;
     }
     Ok(password)
 }
 
-/// Delivers the mail to the leader of the account's group.
-async fn deliver(
-    context: &ProcessContext,
-    router: &AccountRouter,
-    account: mailstore::AccountId,
-) -> Result<(), Failure> {
-    let group = context.topology.layout.slots().group_of(account.slot());
-    let (admin, delivery) = (clients(context, Role::Admin)?, clients(context, Role::Lmtp)?);
-    let mut delivered = Ok(());
-    for _ in 0..DELIVERY_ATTEMPTS_MAX {
-        let leaders = leaders(context, router).await?;
-        let leader = leaders.get(&group);
-        let parts = leader.and_then(|name| admin.get(name).zip(delivery.get(name)));
-        let (admin, delivery) =
-            parts.ok_or_else(|| Failure::new(Exit::Software, "the group's leader is not a known node"))?;
-        let destination = Destination {
-            admin,
-            delivery,
-            group,
-            account,
-        };
-        delivered = mail::deliver(&destination).await;
-        if delivered.is_ok() {
-            break;
-        }
-    }
-    delivered
-}
-
-fn clients(context: &ProcessContext, role: Role) -> Result<BTreeMap<String, NodeClient>, Failure> {
-    let dialers = connections::dialers(context, role)?;
-    let client = |(name, dialer)| (name, NodeClient::new(&dialer));
-    Ok(dialers.into_iter().map(client).collect())
-}
-
-/// Returns each group's leader, once every node responds and every group has been seen with one. With many groups, some
+/// Waits until every node responds and every group has been seen with a leader. With many groups, some
 /// leadership transfer is always under way.
-async fn leaders(
-    context: &ProcessContext,
-    router: &AccountRouter,
-) -> Result<BTreeMap<GroupId, String>, Failure> {
+async fn await_leaders(context: &ProcessContext, router: &AccountRouter) -> Result<(), Failure> {
     let groups = context.topology.layout.slots().groups();
     let elected = async {
-        let mut leaders = BTreeMap::new();
+        let mut led = BTreeSet::new();
         loop {
             if let Ok(nodes) = router.status().await {
-                leaders.extend(leaders_in(&nodes));
+                let known = nodes.iter().flat_map(|node| &node.groups);
+                led.extend(
+                    known
+                        .filter(|group| group.leader == LeaderStatus::Local)
+                        .map(|group| group.group),
+                );
                 let all = nodes.len() == context.topology.nodes.len();
-                if all && groups.iter().all(|group| leaders.contains_key(group)) {
-                    return leaders;
+                if all && groups.iter().all(|group| led.contains(group)) {
+                    return;
                 }
             }
             tokio::time::sleep(START_INTERVAL).await;
@@ -137,16 +96,4 @@ async fn leaders(
         )
         .advise(format!("see the logs in {}/*/", context.data.path().display()))
     })
-}
-
-fn leaders_in(nodes: &[NodeStatus]) -> BTreeMap<GroupId, String> {
-    let led = |node: &NodeStatus| {
-        let name = node.node.clone();
-        let led = node
-            .groups
-            .iter()
-            .filter(|group| group.leader == LeaderStatus::Local);
-        led.map(|group| (group.group, name.clone())).collect::<Vec<_>>()
-    };
-    nodes.iter().flat_map(led).collect()
 }

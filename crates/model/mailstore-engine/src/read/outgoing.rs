@@ -105,7 +105,11 @@ pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, Read
         let next = entry(rows, &row.ok_or(DecodeError::Missing("outgoing queue entry"))?)?;
         if !next.awaits_release() {
             let (oldest, waiting) = (next.mail.earliest(next.created), outgoing_count(rows)?);
-            return Ok(Some(OutgoingQueue { next, waiting, oldest }));
+            return Ok(Some(OutgoingQueue {
+                next,
+                waiting,
+                oldest,
+            }));
         }
     }
     Ok(None)

@@ -155,8 +155,7 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
     // As for expiry, the age of mail in Trash or Junk counts from when it was put there.
     let is_by_save_date = selection.is_clutter() && !selection.has_header();
     let mut found = Vec::new();
-    let mut covered = mailboxes(rows)?;
-    covered.retain(|mailbox| selection.covers(mailbox));
+    let mut covered = selection.covered(mailboxes(rows)?);
     if selection.covers_deleted() {
         covered.extend(mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))?);
     }

@@ -107,6 +107,8 @@ impl RemovalRequest {
                 "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
                  that is marked as deleted",
             )
+        } else if selection.includes_subfolders && (spans_accounts || mailbox.is_none()) {
+            Err("subfolders can be included only for a mailbox of one account")
         } else if spans_accounts && self.may_evict {
             Err("older deleted mail can be evicted only in one account at a time")
         } else if spans_accounts && !selection.is_narrow() {
@@ -141,7 +143,21 @@ impl MailSelection {
         self.has_header() && self.mailbox.is_none() && !self.is_clutter()
     }
 
-    /// Returns whether it looks into a mailbox.
+    /// Returns those of an account's mailboxes that it looks into.
+    #[must_use]
+    pub fn covered(&self, mailboxes: Vec<Mailbox>) -> Vec<Mailbox> {
+        let (mut named, mut others): (Vec<_>, Vec<_>) =
+            mailboxes.into_iter().partition(|one| self.covers(one));
+        others.retain(|other| {
+            self.includes_subfolders
+                && !other.is_virtual
+                && named.iter().any(|one| other.name.is_below(&one.name))
+        });
+        named.append(&mut others);
+        named
+    }
+
+    /// Returns whether it names a mailbox, or all.
     #[must_use]
     pub fn covers(&self, mailbox: &Mailbox) -> bool {
         !mailbox.is_virtual

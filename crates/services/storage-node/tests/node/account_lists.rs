@@ -101,6 +101,11 @@ async fn large_domain_of_an_earlier_version_gets_its_lists_after_the_upgrade() {
         listed(&router, ORG, beginning("user01"), 3).await.as_deref(),
         Some(&users[10..20])
     );
+    let containing = ListOrder::Containing(vec!["19".to_owned(), "ser".to_owned()]);
+    assert_eq!(
+        listed(&router, ORG, containing, 1).await,
+        Some(vec![users[19].clone(), users[119].clone()])
+    );
     let survey = router
         .domain_summary(&domain(ORG))
         .await

@@ -1,0 +1,118 @@
+"""The most frequent requests to a help desk, each closed without a shell."""
+
+import re
+
+from playwright.sync_api import expect
+
+from .server import Server
+from .visitor import Visitor
+
+
+def fill_trash(server: Server, address: str) -> None:
+    with server.imap(address) as imap:
+        for folder in ("Trash/Old", "Trash/Old/2019", "Trashy"):
+            imap.create(folder)
+        for folder in ("INBOX", "Trash/Old", "Trash/Old/2019", "Trashy"):
+            imap.append(folder, "", "", b"Subject: large\r\n\r\nText\r\n")
+
+
+def test_trash_is_cleared_with_its_subfolders(visitor: Visitor, server: Server, anna: str, domain: str) -> None:
+    """Case 317."""
+    fill_trash(server, anna)
+    assert server.call("POST", f"/accounts/{anna}/mail/remove", {"mailbox": "\\Trash"})["messages"] == 0
+    visitor.log_in_staff(server.token(domain, "help-desk"), f"/accounts/{anna}/folders")
+    visitor.press("Empty Trash")
+    expect(visitor.dialog).to_contain_text("in Trash and its subfolders (Trash/Old, Trash/Old/2019)")
+    visitor.answer("Remove mail", about="2 messages")
+    assert server.messages(anna) == 2
+
+
+def test_owner_empties_trash_and_nothing_else(visitor: Visitor, server: Server, anna: str) -> None:
+    fill_trash(server, anna)
+    visitor.log_in_user(anna)
+    visitor.task("What takes the space?")
+    visitor.press("Empty Trash")
+    visitor.answer("Remove mail", about="2 messages")
+    assert server.messages(anna) == 2
+    for selection in ({"mailbox": "INBOX", "subfolders": True}, {"subject": "large"}):
+        assert server.with_ticket(visitor.ticket(), "POST", "/me/mail/remove", selection).status_code == 403
+    visitor.task("Get back deleted mail")
+    visitor.press("Restore all")
+    visitor.answer("Restore")
+    assert server.messages(anna) == 4
+
+
+def test_name_is_found_among_many_domains(visitor: Visitor, server: Server, domain: str) -> None:
+    """Case 318."""
+    empty = [server.call("POST", "/domains", {"name": f"a{number}.{domain}"})["name"] for number in range(31)]
+    visitor.log_in_staff(server.token(domain, "help-desk"))
+    visitor.sees("Find a customer")
+    for typed in ("anne", "Anne Martin", "martin, Ânne", "martin"):
+        visitor.find(typed)
+        visitor.sees("anne.martin@brasserie.example", "Only the 30 largest domains were searched", "town.example")
+    visitor.sees("clara.martin@town.example")
+    for name in empty:
+        server.call("DELETE", f"/domains/{name}")
+
+
+def test_campaign_is_removed_from_all_domains_and_returns(visitor: Visitor, server: Server, anna: str, domain: str) -> None:
+    """Case 319."""
+    victims = [anna, server.add_account(f"bob@other.{domain}")]
+    for number, victim in enumerate(victims):
+        server.deliver(victim, name=f"your-parcel-{number}")
+        server.deliver(victim)
+    visitor.log_in_staff(server.site_token, "/remove-mail")
+    expect(visitor.page.locator("#banner [aria-current=page]")).to_have_text("Remove mail")
+    visitor.press("Find message")
+    visitor.answer("Count", {"Subject": "YOUR-PARCEL"})
+    visitor.answer("Remove mail", about="2 messages from all domains")
+    assert [server.messages(victim) for victim in victims] == [1, 1]
+    visitor.press("Undo now")
+    visitor.answer("Undo")
+    assert [server.messages(victim) for victim in victims] == [2, 2]
+
+
+def test_account_is_exported_and_erased(visitor: Visitor, server: Server, anna: str, domain: str) -> None:
+    visitor.log_in_staff(server.site_token, f"/accounts/{anna}/settings")
+    visitor.press("Export")
+    assert re.fullmatch(rf"facteur export --to maildir:export-\w+ -- '{anna}'", visitor.take_code())
+    server.call("DELETE", f"/accounts/{anna}")
+    visitor.find(anna)
+    visitor.press(f"Erase {anna}")
+    visitor.answer("Erase", {"Type its address to confirm": "anna"})
+    expect(visitor.dialog.get_by_role("alert")).to_contain_text("That is not")
+    visitor.answer("Erase", {"Type its address to confirm": anna})
+    assert server.call("GET", f"/domains/{domain}/removed-accounts")["items"] == []
+
+
+def test_new_domain_has_limits_and_a_revocation_says_what_ends(visitor: Visitor, server: Server, domain: str) -> None:
+    visitor.log_in_staff(server.site_token, "/domains")
+    visitor.press("Add domain")
+    visitor.answer("Add", {"Domain": f"new.{domain}", "Quota of new accounts in GiB": "2", "Most accounts": "5"})
+    added = server.call("GET", f"/domains/new.{domain}")
+    assert (added["default_quota"]["storage_bytes"], added["accounts_max"]) == (2 << 30, 5)
+    secret = server.token("a-reseller", "site-admin")
+    for name in ("one", "two"):
+        secret = server.request(secret, "POST", "/tokens", {"name": name, "role": "site-admin"}).json()["secret"]
+    visitor.open("/tokens")
+    visitor.press("Revoke a-reseller")
+    expect(visitor.dialog).to_contain_text("2 other tokens")
+
+
+def test_demo_ends_with_a_link_to_its_story(visitor: Visitor, server: Server) -> None:
+    visitor.page.clock.install()
+    visitor.page.goto(server.banner.splitlines()[-1].removeprefix("console: "))
+    visitor.sees("luc.bernard@brasserie.example", "ines.costa@studio.example", "anne.martin@brasserie.example")
+    for trivia in ("Moves and splits", "Groups led", "Second site"):
+        expect(visitor.main).not_to_contain_text(trivia)
+    with visitor.page.expect_request("**/v1/site"):
+        visitor.page.clock.fast_forward(30_000)
+
+
+def test_page_for_users_has_no_tab_for_staff(visitor: Visitor) -> None:
+    visitor.open("/me")
+    visitor.sees("Staff")
+    visitor.page.route("**/v1/openapi.json", lambda route: route.fulfill(status=404))
+    visitor.open("/me")
+    visitor.sees("Email address")
+    expect(visitor.main).not_to_contain_text("Staff")
