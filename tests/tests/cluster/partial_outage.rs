@@ -6,7 +6,7 @@ use std::thread;
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
-use cluster_tests::{Imap, Program, Server, wait};
+use cluster_tests::{Imap, Program, Server};
 use mailstore::domain::DomainName;
 use serde_json::Value;
 
@@ -60,7 +60,7 @@ impl Api<'_> {
         let url = named(&url);
         let curl =
             Program::new("curl").arguments(["--silent", "--oauth2-bearer", self.token, &url, "--cacert"]);
-        serde_json::from_str(&curl.arguments([&self.node.certificates().ca]).succeed().text()).expect("JSON")
+        serde_json::from_str(&curl.arguments([&self.node.certificates().ca]).succeed()).expect("JSON")
     }
 }
 

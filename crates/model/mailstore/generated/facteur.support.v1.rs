@@ -461,6 +461,9 @@ pub struct MailSelection {
     /// Only messages whose mailbox has an older one with the same content.
     #[prost(bool, tag = "8")]
     pub is_duplicate: bool,
+    /// Also the mailboxes below `mailbox`. Only for one account.
+    #[prost(bool, tag = "9")]
+    pub includes_subfolders: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovalRequest {

@@ -10,8 +10,8 @@ use mailstore::StoreError;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::content::UPLOAD_CHUNK_BYTES_MAX;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
-use trace_context::{command_span, end_call, storage_span};
+use tokio::time::{Instant, sleep, timeout_at};
+use trace_context::command_span;
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span};
 

@@ -117,7 +117,7 @@ impl OwnReport {
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
-            queued_mail: self.node.as_ref().map(Node::queued_mail),
+            queued_mail: self.node.as_ref().map(|node| node.outgoing_waiting().0),
             failing_jobs: self.node.as_ref().map(failing_jobs).unwrap_or_default(),
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),

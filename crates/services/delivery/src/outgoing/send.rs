@@ -35,6 +35,12 @@ pub(super) enum SendFailure {
     Smarthost(SmarthostError),
 }
 
+impl From<StoreError> for SendFailure {
+    fn from(error: StoreError) -> Self {
+        Self::Storage(error)
+    }
+}
+
 /// A delivery attempt, made or impossible to make.
 pub(super) struct Attempt {
     pub(super) outgoing: Outgoing,
@@ -92,10 +98,7 @@ impl Outbox {
         queue: AccountQueue,
         kept: &mut Option<Box<dyn Connection>>,
     ) -> Result<(), SendFailure> {
-        let found = self
-            .outgoing_in(queue, Route::Smarthost)
-            .await
-            .map_err(SendFailure::Storage)?;
+        let found = self.outgoing_in(queue, Route::Smarthost).await?;
         let now = self.store.steady_now();
         let Some(outgoing) = found
             .map(|found| found.next)
@@ -103,10 +106,7 @@ impl Outbox {
         else {
             return Ok(());
         };
-        let is_held = self
-            .hold_if_shared(queue.account, &outgoing)
-            .await
-            .map_err(SendFailure::Storage)?;
+        let is_held = self.hold_if_shared(queue.account, &outgoing).await?;
         if is_held || self.give_up_throttled(router, queue, &outgoing).await {
             return Ok(());
         }
