@@ -25,18 +25,23 @@ pub struct Overview {
 }
 
 impl Repository {
-    /// Returns the other cluster that has last saved at this destination.
+    /// Returns the other cluster at this destination that has last served users.
     ///
     /// # Errors
     /// When the destination does not respond.
     pub async fn last_other_cluster(&self) -> Result<Option<ClusterId>> {
-        let mut last = None;
-        for other in self.clusters().await? {
-            if other.cluster() != self.cluster() {
-                last = last.max(other.last_saved().await?.map(|time| (time, other.cluster())));
+        let mut others = Vec::new();
+        let mut clusters = self.clusters().await?;
+        clusters.retain(|other| other.cluster() != self.cluster());
+        let has_choice = clusters.len() > 1;
+        for other in clusters {
+            if let Some(period) = other.saved_period().await?
+                && (!has_choice || other.may_have_accounts().await?)
+            {
+                others.push((period, other.cluster()));
             }
         }
-        Ok(last.map(|(_, cluster)| cluster))
+        Ok(last_in_service(others))
     }
 
     /// Returns the time of the cluster's newest backup data, if any.
@@ -44,17 +49,53 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn last_saved(&self) -> Result<Option<Timestamp>> {
-        let mut last = None;
+        Ok(self.saved_period().await?.map(|(_, last)| last))
+    }
+
+    /// Returns the times of the oldest and newest data in the groups' current timelines.
+    async fn saved_period(&self) -> Result<Option<Period>> {
+        let mut times = Vec::new();
         for group in self.groups().await? {
             let files = self.group(group);
             let Some(line) = files.timelines().await?.pop() else {
                 continue;
             };
-            last = last.max(files.runs(line).await?.last().map(|run| run.ended));
-            last = last.max(files.segments(line).await?.last().map(|segment| segment.time));
+            let runs = files.runs(line).await?;
+            times.extend(
+                [runs.first(), runs.last()]
+                    .into_iter()
+                    .flatten()
+                    .map(|run| run.ended),
+            );
+            times.extend(files.segments(line).await?.last().map(|segment| segment.time));
         }
-        Ok(last)
+        Ok(times.iter().copied().min().zip(times.iter().copied().max()))
     }
+
+    /// Returns `false` only if the newest state of every group is readable and has no account.
+    async fn may_have_accounts(&self) -> Result<bool> {
+        for group in self.groups().await? {
+            let state = self.group(group).state_at(None).await;
+            if !state.is_ok_and(|state| state.is_none_or(|state| state.accounts().is_empty())) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The first and the last time at which a cluster has saved.
+type Period = (Timestamp, Timestamp);
+
+/// Returns the cluster that has saved last, unless it has spent most of its life beside an older one, as a restore drill does.
+fn last_in_service<T>(mut clusters: Vec<(Period, T)>) -> Option<T> {
+    clusters.sort_by_key(|(period, _)| *period);
+    let last = clusters.into_iter().reduce(|older, newer| {
+        let ((_, ended), (began, last)) = (older.0, newer.0);
+        let has_succeeded = last.0.saturating_sub(ended.0) > ended.0.saturating_sub(began.0);
+        if has_succeeded { newer } else { older }
+    });
+    last.map(|(_, cluster)| cluster)
 }
 
 impl GroupFiles {
@@ -107,6 +148,22 @@ fn spans(runs: &[RunName], segments: &[SegmentName]) -> Vec<(Timestamp, Timestam
 mod tests {
     use super::*;
     use crate::names::Position;
+
+    #[test]
+    fn drill_that_outlives_production_is_not_taken_for_it() {
+        for (others, expected) in [
+            (vec![((900, 1010), "drill")], "production"),
+            (
+                vec![((500, 600), "drill"), ((1100, 1101), "replacement")],
+                "replacement",
+            ),
+            (vec![((900, 5000), "migrated")], "migrated"),
+        ] {
+            let all = others.into_iter().chain([((0, 1000), "production")]);
+            let all = all.map(|((first, last), name)| ((Timestamp(first), Timestamp(last)), name));
+            assert_eq!(last_in_service(all.collect()), Some(expected));
+        }
+    }
 
     #[test]
     fn pitr_window_extends_from_run_to_next_gap() {

@@ -167,7 +167,9 @@ fn predecessor(state: &BackupState) -> Option<Problem> {
         Predecessor::Found(cluster) => (
             "has found another one in its backup",
             Fix::new(
-                format!("Restore that cluster's accounts. {IF_NEW}"),
+                format!(
+                    "Restore that cluster's accounts. If `facteur backup list` shows several clusters, check that this ID is the lost one's, and no drill's. {IF_NEW}"
+                ),
                 format!("facteur restore --all --from {cluster}"),
             ),
         ),
@@ -178,7 +180,8 @@ fn predecessor(state: &BackupState) -> Option<Problem> {
 
 fn held_mail(state: &BackupState) -> Option<Problem> {
     state.restored_mail_until?;
-    let advice = "In a drill, leave it so. Otherwise stop that cluster, and then send the mail from here.";
+    let advice = "In a drill, leave it so. Otherwise stop that cluster, and remove what it has sent meanwhile with `facteur queue remove`, \
+                  or that is sent twice. Then send the rest from here.";
     let text = "restored outgoing mail is held, because the cluster that it came from was still running";
     Some(Problem::new(
         Check::Backups,
