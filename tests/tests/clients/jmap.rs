@@ -23,6 +23,7 @@ fn serving_jmap(address: SocketAddr) -> ServerOptions {
 fn run(name: &str, server: &Server, jmap: SocketAddr) {
     script::python_script(name, server.access(), &Scratch::new())
         .variable("JMAP_PORT", jmap.port().to_string())
+        .variable("OTHER_USER", &server.access().other_user)
         .succeed();
 }
 
@@ -31,6 +32,12 @@ fn jmapc_completes_tour() {
     let jmap = free_address();
     let server = Server::start_with(serving_jmap(jmap));
     run("jmapc_tour.py", &server, jmap);
+}
+
+#[test]
+fn jmapc_files_the_mail_of_another_user() {
+    let jmap = free_address();
+    run("jmapc_shared.py", &Server::start_with(serving_jmap(jmap)), jmap);
 }
 
 #[test]

@@ -171,14 +171,19 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
         "{site}"
     );
 
+    check_scale_hook(&mut cluster);
+}
+
+fn check_scale_hook(cluster: &mut Cluster) {
+    let proxy = &cluster.proxies[0];
     let check_scale = |last| {
-        cluster.proxies[0].administer(
+        proxy.administer(
             &[
                 "check-scale",
                 "1",
                 last,
                 "--data-dir",
-                &format!("{}-hook", cluster.proxies[0].data().display()),
+                &format!("{}-hook", proxy.data().display()),
             ],
             "",
         )

@@ -7,7 +7,7 @@ pub mod edit;
 pub mod index;
 pub mod query;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -19,6 +19,7 @@ use crate::mailbox::SpecialUse;
 use crate::message::StoredBlob;
 use crate::message::{EmailId, ThreadId};
 use crate::name::MailboxName;
+use crate::rights::Rights;
 
 /// The keyword of `\Seen`.
 pub const SEEN: &str = "$seen";
@@ -65,6 +66,24 @@ pub fn flags_of<'a>(keywords: impl IntoIterator<Item = &'a str>) -> Option<Named
         }
     }
     Some(flags)
+}
+
+/// The mailboxes of an account that another user may list, with that user's rights. Nothing else of the account exists for them.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub struct Scope(pub BTreeMap<MailboxId, Rights>);
+
+impl Scope {
+    /// Returns the rights in a mailbox, which are none outside the scope.
+    #[must_use]
+    pub fn rights(&self, mailbox: MailboxId) -> Rights {
+        self.0.get(&mailbox).copied().unwrap_or_default()
+    }
+
+    /// Returns whether the copies in a mailbox are visible.
+    #[must_use]
+    pub fn shows_messages(&self, mailbox: MailboxId) -> bool {
+        self.rights(mailbox).contains(Rights::READ)
+    }
 }
 
 /// The number of a change in an account's [log](index). It is never below the time of the change in microseconds, so a number that was

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::address::Address;
 use crate::domain::DomainName;
 use crate::error::Rejection;
-use crate::flags::{FlagBits, SystemFlag};
+use crate::flags::{FlagBits, NamedFlags, SystemFlag};
 use crate::ids::AccountId;
 use crate::mailbox::Mailbox;
 use crate::name::MailboxName;
@@ -133,6 +133,14 @@ impl Rights {
             flags = flags.with(deleted);
         }
         flags
+    }
+
+    /// Drops the flags that these rights do not allow to change.
+    pub fn restrict(self, flags: &mut NamedFlags) {
+        flags.system = FlagBits(flags.system.0 & self.changeable_flags().0);
+        if !self.contains(Self::WRITE) {
+            flags.keywords.clear();
+        }
     }
 }
 

@@ -88,6 +88,8 @@ impl FeatureLevel {
     /// Also adds what a new or restored cluster holds back while it may not be the real one, and catch-ups that wait only for their
     /// failed accounts.
     pub const DOUBTS: Self = Self::UNATTENDED_SPLITS;
+    /// JMAP reads and edits the mailboxes that other accounts share.
+    pub const SHARED_EMAILS: Self = Self::UNATTENDED_SPLITS;
     /// The highest level that this version supports. It is the level of version 0.5.0.
     pub const NEWEST: Self = Self::UNATTENDED_SPLITS;
 }

@@ -183,8 +183,9 @@ impl User {
         let (opened, rest) = match (name.root, name.parts.split_first()) {
             (Root::Email(id), Some((part, rest))) => (self.open_email(id, Some(*part)).await?, rest),
             (Root::Email(id), None) => (self.open_email(id, None).await?, &[][..]),
+            (Root::Script(_), _) if self.is_guest() => return Ok(None),
             (Root::Script(version), _) => (self.open_script(version).await?, &name.parts[..]),
-            (Root::Upload(id), _) => (self.open_upload(&id).await?, &name.parts[..]),
+            (Root::Upload(id), _) => (self.at_home().open_upload(&id).await?, &name.parts[..]),
         };
         let Some(mut blob) = opened else { return Ok(None) };
         for index in rest {

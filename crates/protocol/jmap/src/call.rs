@@ -18,13 +18,19 @@ use crate::error::{Failure, MethodError};
 use crate::login::User;
 use crate::memory::Reservation;
 use crate::server::StorageSupport;
+use crate::sharing::Visit;
 
 pub(crate) type Arguments = Map<String, Value>;
 pub(crate) type MethodResult = Result<Value, MethodError>;
 
 /// The state of a request, and of its current call.
 pub(crate) struct Call<'a> {
+    /// The user, in the account of the current call.
     pub(crate) user: &'a User,
+    /// The same in their own account, and then in each other one that the request names.
+    accounts: &'a [User],
+    /// Whether one of the others has turned out to share nothing, so that the client's session is out of date.
+    pub(crate) has_lost_account: bool,
     /// Holds the request and its responses.
     pub(crate) memory: Reservation,
     pub(crate) using: Vec<String>,
@@ -42,13 +48,15 @@ pub(crate) struct Call<'a> {
 
 impl<'a> Call<'a> {
     pub(crate) fn new(
-        user: &'a User,
+        accounts: &'a [User],
         memory: Reservation,
         using: Vec<String>,
         created_ids: BTreeMap<String, String>,
     ) -> Self {
         Self {
-            user,
+            user: &accounts[0],
+            accounts,
+            has_lost_account: false,
             memory,
             using,
             created_ids,
@@ -62,7 +70,14 @@ impl<'a> Call<'a> {
     /// Begins the next call, and returns the memory that is in use before it.
     pub(crate) fn begin(&mut self) -> usize {
         (self.may_have_changed, self.implicit_response) = (false, None);
+        self.user = &self.accounts[0];
         self.memory.bytes()
+    }
+
+    /// Returns the user in the account that an argument names.
+    pub(crate) fn account(&self, id: Option<&Value>) -> Option<&'a User> {
+        let id = crate::ids::parse_account(id?.as_str()?)?;
+        self.accounts.iter().find(|user| user.account() == id)
     }
 
     /// Checks `accountId`, and parses the other arguments.
@@ -186,14 +201,11 @@ pub(crate) fn own_modseq(reply: &Reply) -> Option<ModSeq> {
 impl User {
     /// Returns whether the storage takes edits in one entry, and guards that are narrower than the account.
     pub(crate) fn has_atomic_edits(&self) -> bool {
-        matches!(
-            (self.service.parts.support)(),
-            StorageSupport::Atomic | StorageSupport::Recording
-        )
+        (self.service.parts.support)() >= StorageSupport::Atomic
     }
 
     pub(crate) fn has_submission_records(&self) -> bool {
-        (self.service.parts.support)() == StorageSupport::Recording
+        (self.service.parts.support)() >= StorageSupport::Recording
     }
 
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
@@ -205,12 +217,21 @@ impl User {
             .await?)
     }
 
-    pub(crate) async fn mailboxes(&self) -> Result<Snapshot, MethodError> {
-        self.snapshot(Selection {
+    /// Returns the mailboxes and the states. In another account, also the user's rights, which are at least as new.
+    pub(crate) async fn mailboxes(&self) -> Result<(Snapshot, Option<Visit>), MethodError> {
+        let selection = Selection {
             has_mailboxes: true,
             ..Selection::default()
-        })
-        .await
+        };
+        let mut snapshot = self.snapshot(selection).await?;
+        let visit = Box::pin(self.visit()).await?;
+        if let Some(visit) = &visit {
+            snapshot.states.mailbox = visit.convert(snapshot.states.mailbox);
+            for mailbox in &mut snapshot.mailboxes {
+                mailbox.is_subscribed = visit.is_subscribed(&mailbox.name);
+            }
+        }
+        Ok((snapshot, visit))
     }
 
     pub(crate) async fn profile(&self) -> Result<Profile, MethodError> {

@@ -164,6 +164,10 @@ impl MethodError {
         Self::new(TOO_LARGE, description)
     }
 
+    pub(crate) fn is_no_account(&self) -> bool {
+        self.kind == NO_ACCOUNT
+    }
+
     pub(crate) fn is_too_large(&self) -> bool {
         self.kind == TOO_LARGE
     }

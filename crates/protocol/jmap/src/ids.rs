@@ -23,6 +23,10 @@ pub(crate) fn account(id: AccountId) -> String {
     hex("A", &id.0)
 }
 
+pub(crate) fn parse_account(text: &str) -> Option<AccountId> {
+    parse_hex("A", text).map(AccountId)
+}
+
 pub(crate) fn email(id: EmailId) -> String {
     hex("M", &id.0)
 }

@@ -25,6 +25,7 @@ mod replacement;
 mod request;
 mod server;
 mod session;
+mod sharing;
 mod transfers;
 
 pub use methods::method_names;

@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use http_server::Origin;
 use listener::{AdmissionPermit, Client, Environment};
 use logins::{Admitted, Logins, StorageSession};
-use mailstore::ports::{AccessTokenFault, LoginFailure};
+use mailstore::ports::{AccessTokenFault, Caller, LoginFailure};
 use mailstore::support::clipped;
 use mailstore::{AccountId, StoreError};
 use managesieve::AccountScripts;
@@ -26,6 +26,7 @@ use crate::error::{Failure, MethodError, Problem, SetError};
 use crate::limits::{CONCURRENT_REQUESTS_MAX, EVENT_SOURCES_MAX, OPEN_REQUESTS_MAX, WAIT_MAX};
 use crate::memory::{Budget, Reservation, SPARED_SHARES};
 use crate::server::{Service, StorageSupport};
+use crate::sharing::Owner;
 
 /// One account has at most this share of the memory of requests, but enough for so many copies of the largest message.
 const ACCOUNT_SHARES: usize = 2;
@@ -66,6 +67,8 @@ pub(crate) struct AccountShare {
     pub(crate) event_sources: Arc<Semaphore>,
     /// Only one of its requests at a time works on large messages, or waits for their memory.
     pub(crate) large_messages: Arc<Semaphore>,
+    /// The accounts that were last found to share mailboxes with it, which stay listed while they cannot be asked.
+    pub(crate) owners: Mutex<Vec<Owner>>,
     memory: Arc<Budget>,
     open: Arc<Semaphore>,
 }
@@ -90,13 +93,16 @@ impl Session {
     }
 }
 
-/// The sender of a request.
+/// The sender of a request, in one of the accounts that they can use.
+#[derive(Clone)]
 pub(crate) struct User {
+    /// Their own account, or one that shares mailboxes with them.
+    pub(crate) owner: AccountId,
     pub(crate) service: Arc<Service>,
     pub(crate) session: Arc<Session>,
     pub(crate) client: Client,
-    credentials: Credentials,
-    _open: OwnedSemaphorePermit,
+    credentials: Arc<Credentials>,
+    _open: Arc<OwnedSemaphorePermit>,
 }
 
 /// Refuses a request before its login, with a span that counts it as a failed answer.
@@ -131,7 +137,10 @@ impl FromRequestParts<Arc<Service>> for User {
                     "JMAP needs `facteur cluster finalize-upgrade`",
                 ));
             }
-            StorageSupport::Stepwise | StorageSupport::Atomic | StorageSupport::Recording => {}
+            StorageSupport::Stepwise
+            | StorageSupport::Atomic
+            | StorageSupport::Recording
+            | StorageSupport::Sharing => {}
         }
         let authorization = parts
             .headers
@@ -157,11 +166,12 @@ impl FromRequestParts<Arc<Service>> for User {
         })?;
         origin.mark_authenticated();
         Ok(Self {
-            _open: open,
+            _open: Arc::new(open),
+            owner: session.storage.caller().actor,
             service: Arc::clone(service),
             session,
             client,
-            credentials,
+            credentials: Arc::new(credentials),
         })
     }
 }
@@ -284,6 +294,7 @@ impl Service {
             uploads: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
             event_sources: Arc::new(Semaphore::new(EVENT_SOURCES_MAX)),
             large_messages: Arc::new(Semaphore::new(1)),
+            owners: Mutex::default(),
             memory: Budget::new(bytes_max.min(self.memory.bytes_max - self.memory.bytes_max / SPARED_SHARES)),
             open: Arc::new(Semaphore::new(OPEN_REQUESTS_MAX)),
         });
@@ -294,7 +305,24 @@ impl Service {
 
 impl User {
     pub(crate) fn account(&self) -> AccountId {
-        self.session.storage.caller().owner
+        self.owner
+    }
+
+    /// Returns the same user in another account.
+    pub(crate) fn in_account(&self, owner: AccountId) -> Self {
+        Self {
+            owner,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the same user in their own account.
+    pub(crate) fn at_home(&self) -> Self {
+        self.in_account(self.session.storage.caller().actor)
+    }
+
+    pub(crate) fn is_guest(&self) -> bool {
+        self.owner != self.session.storage.caller().actor
     }
 
     /// Returns the account's JMAP ID.
@@ -310,13 +338,21 @@ impl User {
     pub(crate) async fn call<T, F>(
         &self,
         name: &'static str,
-        call: impl Fn(Arc<mailstore::ports::Caller>) -> F,
+        call: impl Fn(Arc<Caller>) -> F,
     ) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let result = self.session.storage.call(name, call).await;
-        if matches!(result, Err(StoreError::Unauthorized)) {
+        let in_account = |caller: Arc<Caller>| match caller.owner == self.owner {
+            true => call(caller),
+            false => call(Arc::new(Caller {
+                owner: self.owner,
+                ..Caller::clone(&caller)
+            })),
+        };
+        let result = self.session.storage.call(name, in_account).await;
+        // What another account refuses says nothing about the login.
+        if matches!(result, Err(StoreError::Unauthorized)) && !self.is_guest() {
             self.session.ended.cancel();
         }
         result

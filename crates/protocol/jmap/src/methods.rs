@@ -1,5 +1,6 @@
 //! The table of methods, and those of the core.
 
+mod copy;
 mod email;
 mod identity;
 mod mailbox;
@@ -41,7 +42,7 @@ macro_rules! methods {
 
 const METHODS: &[Method] = methods! {
     "Core/echo" in CORE = echo;
-    "Blob/copy" in CORE = copy;
+    "Blob/copy" in CORE = copy::blobs;
     "PushSubscription/get" in CORE = push_get;
     "PushSubscription/set" in CORE = push_set;
     "Mailbox/get" in MAIL = mailbox::get;
@@ -56,7 +57,7 @@ const METHODS: &[Method] = methods! {
     "Email/query" in MAIL = email::query;
     "Email/queryChanges" in MAIL = email::query_changes;
     "Email/set" in MAIL = email::set;
-    "Email/copy" in MAIL = copy;
+    "Email/copy" in MAIL = copy::emails;
     "Email/import" in MAIL = email::import;
     "Email/parse" in MAIL = email::parse;
     "SearchSnippet/get" in MAIL = snippet::get;
@@ -103,6 +104,14 @@ impl Method {
     }
 
     pub(crate) async fn run(self, call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
+        call.user = call.account(arguments.get("accountId")).unwrap_or(call.user);
+        if call.user.is_guest() && ![CORE, MAIL].contains(&self.capability) {
+            call.user.check_account().await?;
+            return Err(MethodError::new(
+                "accountNotSupportedByMethod",
+                "a shared account has only mail; send from your own account",
+            ));
+        }
         let again = CONTENT_READERS.contains(&self.name).then(|| arguments.clone());
         let reserved = call.memory.bytes();
         let mut response = match ((self.handler)(call, arguments).await, again) {
@@ -130,17 +139,6 @@ pub(crate) fn check_arguments(arguments: &Arguments) {
 
 fn echo(_: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
     ready(Ok(Value::Object(arguments)))
-}
-
-/// A user has one account, so there is none to copy from (RFC 8620 §5.4).
-#[expect(clippy::needless_pass_by_value, reason = "the signature of a method")]
-fn copy(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
-    let is_own = |name: &str| arguments.get(name).and_then(Value::as_str) == Some(&call.user.account_id());
-    ready(Err(match (is_own("accountId"), is_own("fromAccountId")) {
-        (false, _) => MethodError::bare("accountNotFound"),
-        (true, false) => MethodError::bare("fromAccountNotFound"),
-        (true, true) => MethodError::arguments("the two accounts must differ"),
-    }))
 }
 
 fn push_get(_: &mut Call<'_>, mut arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {

@@ -61,7 +61,7 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
     memory.grow(count_values(&text)? * VALUE_BYTES_MAX + text.len())?;
     let request = parse(&text)?;
     drop(text);
-    let is_change = |name: &str| name.ends_with("/set") || name.ends_with("/import");
+    let is_change = |name: &str| ["/set", "/import", "/copy"].iter().any(|end| name.ends_with(end));
     let changes = request.method_calls.iter().any(|(name, ..)| is_change(name));
     let grant = Box::pin(message_memory::reserve(&user, &request.method_calls)).await?;
     memory.grant(grant.bytes);
@@ -82,8 +82,16 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
 
 async fn respond(user: &User, request: Request, memory: Reservation) -> Response {
     let has_created_ids = request.created_ids.is_some();
+    let names = request
+        .method_calls
+        .iter()
+        .flat_map(|(_, arguments, _)| ["accountId", "fromAccountId"].map(|name| arguments.get(name)));
+    let others = names
+        .filter_map(|id| user.named_account(id?.as_str()?))
+        .filter(User::is_guest);
+    let accounts = Vec::from_iter([user.clone()].into_iter().chain(others));
     let mut call = Call::new(
-        user,
+        &accounts,
         memory,
         request.using,
         request.created_ids.unwrap_or_default(),
@@ -117,7 +125,7 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
     let responses = Responses {
         method_responses,
         created_ids: has_created_ids.then_some(call.created_ids),
-        session_state: session::state(user),
+        session_state: session::state(user) + if call.has_lost_account { "-" } else { "" },
     };
     let mut text = serde_json::to_vec(&responses).unwrap_or_default();
     drop(responses);
@@ -268,6 +276,7 @@ async fn run(
             .collect(),
         Err(error) => {
             call.memory.shrink_to(reserved);
+            call.has_lost_account |= error.is_no_account() && call.user.is_guest();
             vec![("error", error.into_value())]
         }
     }

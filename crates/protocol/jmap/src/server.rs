@@ -48,6 +48,8 @@ pub struct JmapOptions {
     pub upload_age_max: Duration,
     /// The names of mailboxes that IMAP uses for its other namespaces.
     pub reserved_names: Vec<String>,
+    /// The account whose mailboxes are the public folders.
+    pub public_account: Option<mailstore::address::Address>,
     /// Connection limits.
     pub connections: ConnectionLimits,
     /// TLS handshake timeout.
@@ -73,7 +75,7 @@ pub struct JmapParts {
 }
 
 /// What all storage nodes can do for JMAP. It never decreases.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum StorageSupport {
     /// This process has not reached any yet.
     Unknown,
@@ -85,6 +87,8 @@ pub enum StorageSupport {
     Atomic,
     /// Also records of submissions and scheduled mail, from feature level 14 on.
     Recording,
+    /// Also the mailboxes that other accounts share, from feature level 15 on.
+    Sharing,
 }
 
 pub(crate) struct Service {

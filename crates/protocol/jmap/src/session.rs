@@ -64,9 +64,12 @@ pub(crate) async fn serve(
     capabilities[SIEVE] = json!({ "implementation": "Facteur" });
     of_account[SIEVE] = methods::sieve_capability(&user.service.options);
     of_account[SUBMISSION] = methods::submission_capability(&user);
+    let mut accounts = shared_accounts(&user, of_account[MAIL].clone()).await?;
+    let own = json!({ "name": address, "isPersonal": true, "isReadOnly": false, "accountCapabilities": of_account });
+    accounts.insert(account.clone(), own);
     Ok(Json(json!({
         "capabilities": capabilities,
-        "accounts": { &account: { "name": address, "isPersonal": true, "isReadOnly": false, "accountCapabilities": of_account } },
+        "accounts": accounts,
         "primaryAccounts": Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), account.as_str().into()))),
         "username": address,
         "apiUrl": format!("{base}{}", request::PATH),
@@ -77,6 +80,19 @@ pub(crate) async fn serve(
     })))
 }
 
+/// They have only mail, and only below the mailboxes that are shared.
+async fn shared_accounts(user: &User, mut mail: Value) -> Result<Map<String, Value>, Problem> {
+    mail["mayCreateTopLevelMailbox"] = false.into();
+    let accounts = Box::pin(user.owners()).await?.into_iter().map(|owner| {
+        let account = json!({
+            "name": owner.name(), "isPersonal": false, "isReadOnly": owner.is_read_only, "accountCapabilities": { CORE: {}, MAIL: mail },
+        });
+        (ids::account(owner.account), account)
+    });
+    Ok(accounts.collect())
+}
+
+/// It leaves out the shared accounts, for which every request would have to ask the storage.
 pub(crate) fn state(user: &User) -> String {
     let options = &user.service.options;
     ids::digest(&json!([

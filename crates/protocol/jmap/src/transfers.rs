@@ -33,10 +33,10 @@ pub(crate) async fn upload(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    if account != user.account_id() {
-        return Err(Problem::not_found());
-    }
+    let named = user.named_account(&account).ok_or_else(Problem::not_found)?;
     let work = async {
+        // An upload belongs to its user, whichever account it is for.
+        named.check_account().await?;
         let _turn = turn(&user.session.share.uploads, "maxConcurrentUpload").await?;
         let key = user.profile().await?.upload_key;
         let stored = receive(&user, body).await?;
@@ -113,8 +113,8 @@ pub(crate) async fn download(
     Path(Download { account, blob, name }): Path<Download>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let blob = BlobName::parse(&blob)
-        .filter(|_| account == user.account_id())
+    let (blob, user) = BlobName::parse(&blob)
+        .zip(user.named_account(&account))
         .ok_or_else(Problem::not_found)?;
     let work = async {
         let mut blob = user

@@ -339,6 +339,7 @@ impl LoginServices<'_> {
             environment: Arc::new(Machine),
             support: Box::new(
                 move || match topology.borrow().as_ref().map(|known| known.feature_level) {
+                    Some(level) if level >= FeatureLevel::SHARED_EMAILS => jmap::StorageSupport::Sharing,
                     Some(level) if level >= FeatureLevel::SUBMISSIONS => jmap::StorageSupport::Recording,
                     Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
                     Some(level) if level >= FeatureLevel::IDENTITIES => jmap::StorageSupport::Stepwise,

@@ -36,6 +36,7 @@ pub fn jmap(settings: &Settings, name: &str, host: &str) -> JmapOptions {
         memory_bytes_max: (budget.buffered.as_usize() / BUFFER_SHARES).max(for_large_messages),
         upload_age_max: settings.storage.blob_retention,
         reserved_names: [OTHER_USERS, PUBLIC_FOLDERS].map(str::to_owned).into(),
+        public_account: mailstore::address::Address::prepared(&settings.imap.public_account),
         connections,
         handshake_max: settings.tls.handshake_timeout,
         logins: super::logins::logins(settings, name),

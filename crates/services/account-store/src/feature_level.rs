@@ -80,6 +80,7 @@ fn required_level(command: &Command) -> FeatureLevel {
         {
             FeatureLevel::CONSOLE
         }
+        Command::Emails(edit) if edit.reader.is_some() => FeatureLevel::SHARED_EMAILS,
         Command::Emails(edit) if edit.charges_net_size || edit.outgoing.iter().any(has_record) => {
             FeatureLevel::SUBMISSIONS
         }

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 
 use crate::service::EmailService;
 use crate::view::Unstamped;
+use crate::views::Viewer;
 
 /// Size of one read of a body.
 const PIECE_BYTES: u32 = 256 * 1024;
@@ -129,18 +130,19 @@ impl EmailService {
         }
     }
 
-    /// Adds the removed Emails, the summaries and the sizes, as far as they are selected.
+    /// Adds the removed Emails, the summaries and the sizes, as far as they are selected. Only the owner has removed Emails.
     pub(crate) async fn add_content(
         &self,
-        account: AccountId,
+        viewer: &Viewer,
         selection: &Selection,
         emails: &mut Vec<Email>,
     ) -> Result<(), StoreError> {
+        let account = viewer.account;
         for id in selection
             .emails
             .iter()
             .copied()
-            .filter(|_| selection.includes_removed)
+            .filter(|_| selection.includes_removed && viewer.scope.is_none())
         {
             if emails.iter().all(|email| email.id != id) {
                 let since = self.store.steady_now().before(DRAFT_BLOB_LIFETIME);

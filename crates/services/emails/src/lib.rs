@@ -4,6 +4,8 @@
 //! answer, its differences from the [replicated index](mailstore::emails::index) are committed. That gives every change a state, which
 //! any later leader understands.
 //!
+//! Other users get a view of their scope alone, whose states are derived from its content and commit nothing.
+//!
 //! Out of scope: JSON and MIME, and changing mail, for which JMAP uses IMAP's commands.
 //!
 //! Start reading in `service.rs`.
@@ -18,3 +20,4 @@ mod views;
 
 pub use query::TextSearch;
 pub use service::EmailService;
+pub use views::Viewer;

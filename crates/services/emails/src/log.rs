@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mailstore::TableError;
 use mailstore::emails::index::{Change, ChangeKind, IndexHeader};
-use mailstore::emails::{ObjectChanges, ObjectType, State};
+use mailstore::emails::{ObjectChanges, ObjectId, ObjectType, State};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
@@ -28,40 +28,57 @@ pub(crate) fn each_after(
     Ok(is_known.then_some(header))
 }
 
-/// Merges the changes of each object since a state (RFC 8620 §5.2).
-pub(crate) fn changes(
-    rows: &dyn ReadRows,
+/// Merges the changes of each object of one type since a state (RFC 8620 §5.2).
+pub(crate) struct Merger {
     of: ObjectType,
-    since: State,
     objects_max: u64,
-) -> Result<Option<ObjectChanges>, TableError> {
-    let mut found = ObjectChanges {
-        state: since,
-        has_only_counts: of == ObjectType::Mailbox,
-        ..ObjectChanges::default()
-    };
-    // Whether each existed at first, and at last.
-    let mut objects = BTreeMap::new();
-    let known = each_after(rows, of, since, |number, change| {
-        if change.of != of {
+    found: ObjectChanges,
+    /// Whether each existed at first, and at last.
+    objects: BTreeMap<ObjectId, (bool, bool)>,
+}
+
+impl Merger {
+    pub(crate) fn new(of: ObjectType, since: State, objects_max: u64) -> Self {
+        let found = ObjectChanges {
+            state: since,
+            has_only_counts: of == ObjectType::Mailbox,
+            ..ObjectChanges::default()
+        };
+        let objects = BTreeMap::new();
+        Self {
+            of,
+            objects_max,
+            found,
+            objects,
+        }
+    }
+
+    /// Takes the next change with the state that it leads to. Returns `false` if there is no room for it.
+    pub(crate) fn add(&mut self, state: State, change: Change) -> bool {
+        let Self { found, objects, .. } = self;
+        if change.of != self.of {
             return true;
         }
-        found.has_more = objects.len() as u64 >= objects_max && !objects.contains_key(&change.id);
+        found.has_more = objects.len() as u64 >= self.objects_max && !objects.contains_key(&change.id);
         if !found.has_more {
             let first = (change.kind != ChangeKind::Created, true);
             objects.entry(change.id).or_insert(first).1 = change.kind != ChangeKind::Destroyed;
             found.has_only_counts &= change.kind == ChangeKind::Counted;
-            found.state = number;
+            found.state = state;
         }
         !found.has_more
-    })?;
-    for (id, existence) in objects {
-        match existence {
-            (false, true) => found.created.push(id),
-            (true, true) => found.updated.push(id),
-            (true, false) => found.destroyed.push(id),
-            (false, false) => {}
-        }
     }
-    Ok(known.map(|_| found))
+
+    pub(crate) fn finish(self) -> ObjectChanges {
+        let mut found = self.found;
+        for (id, existence) in self.objects {
+            match existence {
+                (false, true) => found.created.push(id),
+                (true, true) => found.updated.push(id),
+                (true, false) => found.destroyed.push(id),
+                (false, false) => {}
+            }
+        }
+        found
+    }
 }

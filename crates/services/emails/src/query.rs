@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use mailstore::emails::index::ChangeKind;
+use mailstore::emails::index::{Change, ChangeKind};
 use mailstore::emails::query::{
     EmailPage, EmailQuery, Filter, QueryChanges, SortProperty, Window, window_start,
 };
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::log;
 use crate::service::{EmailService, HeldView};
+use crate::views::Viewer;
 pub(crate) use evaluation::Findings;
 use evaluation::{ContentKeys, Listing};
 
@@ -33,6 +34,30 @@ const UNLOCKED_ROUNDS: usize = 2;
 pub type TextSearch<'a> =
     &'a (dyn Fn(MailboxId, SearchKey, UidSet) -> BoxFuture<'a, Result<UidSet, StoreError>> + Sync);
 
+/// What has changed since a state.
+#[derive(Default)]
+struct Changed {
+    /// Whether each Email is new.
+    emails: HashMap<EmailId, bool>,
+    threads: HashSet<ThreadId>,
+}
+
+impl Changed {
+    fn with(mut self, change: Change) -> Self {
+        match change.of {
+            ObjectType::Email => {
+                _ = self
+                    .emails
+                    .entry(EmailId(change.id.0))
+                    .or_insert(change.kind == ChangeKind::Created)
+            }
+            ObjectType::Thread => _ = self.threads.insert(ThreadId(change.id.0)),
+            ObjectType::Mailbox => {}
+        }
+        self
+    }
+}
+
 impl EmailService {
     /// See [`Emails::query_emails`](mailstore::ports::Emails::query_emails).
     ///
@@ -40,7 +65,7 @@ impl EmailService {
     /// As that.
     pub async fn query(
         &self,
-        account: AccountId,
+        viewer: &Viewer,
         query: &EmailQuery,
         window: Window,
         search: TextSearch<'_>,
@@ -53,7 +78,7 @@ impl EmailService {
             (None, Ok(start)) => start.saturating_add(limit),
             _ => usize::MAX,
         };
-        let (view, Listing { ids, total }) = self.list(account, query, wanted, search).await?;
+        let (view, Listing { ids, total }) = self.list(viewer, query, wanted, search).await?;
         let anchor = window
             .anchor
             .map(|anchor| ids.iter().position(|id| *id == anchor));
@@ -76,32 +101,34 @@ impl EmailService {
     /// As that.
     pub async fn query_changes(
         &self,
-        account: AccountId,
+        viewer: &Viewer,
         query: &EmailQuery,
         since: State,
         search: TextSearch<'_>,
     ) -> Result<Option<QueryChanges>, StoreError> {
-        let (view, Listing { ids, total }) = self.list(account, query, usize::MAX, search).await?;
+        let (view, Listing { ids, total }) = self.list(viewer, query, usize::MAX, search).await?;
         let (state, version) = (view.header.states.email, view.header.version);
-        let changes = self.store.read_messages(account, u64::MAX, move |rows| {
-            // Whether each Email is new.
-            let (mut emails, mut threads) = (HashMap::new(), HashSet::new());
-            let known = log::each_after(rows, ObjectType::Email, since, |number, change| {
-                match change.of {
-                    _ if number > version => return false,
-                    ObjectType::Email => drop(
-                        emails
-                            .entry(EmailId(change.id.0))
-                            .or_insert(change.kind == ChangeKind::Created),
-                    ),
-                    ObjectType::Thread => drop(threads.insert(ThreadId(change.id.0))),
-                    ObjectType::Mailbox => {}
-                }
-                true
-            })?;
-            Ok(known.map(|_| (emails, threads)))
-        });
-        let Some((mut emails, mut threads)) = changes.await? else {
+        let changed = if viewer.scope.is_some() {
+            let later = view.shared_changes(ObjectType::Email, since);
+            later.map(|later| later.fold(Changed::default(), |changed, (_, change)| changed.with(change)))
+        } else {
+            let logged = self.store.read_messages(viewer.account, u64::MAX, move |rows| {
+                let mut changed = Changed::default();
+                let known = log::each_after(rows, ObjectType::Email, since, |number, change| {
+                    if number <= version {
+                        changed = std::mem::take(&mut changed).with(change);
+                    }
+                    number <= version
+                })?;
+                Ok(known.map(|_| changed))
+            });
+            logged.await?
+        };
+        let Some(Changed {
+            mut emails,
+            mut threads,
+        }) = changed
+        else {
             return Ok(None);
         };
         if query.depends_on_threads() && !emails.is_empty() {
@@ -130,13 +157,13 @@ impl EmailService {
     /// Returns at least the first `wanted` Emails of a query's result, and the view that it holds for.
     async fn list(
         &self,
-        account: AccountId,
+        viewer: &Viewer,
         query: &EmailQuery,
         wanted: usize,
         search: TextSearch<'_>,
     ) -> Result<(HeldView, Listing), StoreError> {
         let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
-        let mut view = self.current(account).await?;
+        let mut view = self.current(viewer).await?;
         if let Some(listing) = Findings::repeat(&view, query, wanted) {
             return Ok((view, listing));
         }
@@ -158,7 +185,7 @@ impl EmailService {
                 break;
             }
             let held = (round >= UNLOCKED_ROUNDS).then_some(view);
-            let reading = self.read_content(account, (query, &unread), search, &mut findings);
+            let reading = self.read_content(viewer.account, (query, &unread), search, &mut findings);
             let read = tokio::time::timeout_at(until, Box::pin(reading)).await;
             read.map_err(|_| {
                 StoreError::limit("the query takes too long; name a mailbox, or use fewer conditions")
@@ -167,7 +194,7 @@ impl EmailService {
                 Some(view) if are_in_place(&unread, search).await? => view,
                 stale => {
                     drop(stale);
-                    self.current(account).await?
+                    self.current(viewer).await?
                 }
             };
             // A search passes over a message that has just moved.
@@ -183,7 +210,7 @@ impl EmailService {
         let (view, listing) = self
             .compute(view, move |view| findings.into_listing(view, query, wanted))
             .await?;
-        self.views.lock().resize(account, view.bytes());
+        self.views.lock().resize(viewer, view.bytes());
         Ok((view, listing))
     }
 

@@ -20,7 +20,7 @@ use topology::FeatureLevel;
 use crate::content::PartSizes;
 use crate::log;
 use crate::view::View;
-use crate::views::Views;
+use crate::views::{Viewer, Views};
 
 /// How long one call indexes an account. The router then calls again, and others may use the view in between.
 const INDEXING_TIME_MAX: Duration = Duration::from_secs(5);
@@ -59,17 +59,19 @@ impl EmailService {
     ///
     /// # Errors
     /// As that.
-    pub async fn snapshot(&self, account: AccountId, selection: &Selection) -> Result<Snapshot, StoreError> {
-        if let Some(snapshot) = self.without_view(account, selection).await? {
+    pub async fn snapshot(&self, viewer: &Viewer, selection: &Selection) -> Result<Snapshot, StoreError> {
+        if viewer.scope.is_none()
+            && let Some(snapshot) = self.without_view(viewer.account, selection).await?
+        {
             return Ok(snapshot);
         }
-        let (view, wanted) = (self.current(account).await?, selection.clone());
+        let (view, wanted) = (self.current(viewer).await?, selection.clone());
         let mut snapshot = match selection.threads.is_empty() {
             true => view.snapshot(selection),
             false => self.compute(view, move |view| view.snapshot(&wanted)).await?.1,
         };
         if selection.has_summaries || selection.includes_removed {
-            self.add_content(account, selection, &mut snapshot.emails).await?;
+            self.add_content(viewer, selection, &mut snapshot.emails).await?;
         }
         Ok(snapshot)
     }
@@ -80,16 +82,25 @@ impl EmailService {
     /// As that.
     pub async fn changes(
         &self,
-        account: AccountId,
+        viewer: &Viewer,
         of: ObjectType,
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
+        let (account, mut merger) = (viewer.account, log::Merger::new(of, since, objects_max));
+        if viewer.scope.is_some() {
+            let view = self.current(viewer).await?;
+            let merged = view
+                .shared_changes(of, since)
+                .map(|mut later| later.all(|(state, change)| merger.add(state, change)));
+            return Ok(merged.map(|_| merger.finish()));
+        }
         if self.without_view(account, &Selection::default()).await?.is_none() {
-            drop(self.current(account).await?);
+            drop(self.current(viewer).await?);
         }
         let changes = self.store.read_messages(account, objects_max, move |rows| {
-            Ok(log::changes(rows, of, since, objects_max)?)
+            let known = log::each_after(rows, of, since, |state, change| merger.add(state, change))?;
+            Ok(known.map(|_| merger.finish()))
         });
         changes.await
     }
@@ -98,11 +109,11 @@ impl EmailService {
     ///
     /// # Errors
     /// If this node does not lead the account's group.
-    pub async fn locate(&self, account: AccountId, emails: Vec<EmailId>) -> Result<Located, StoreError> {
+    pub async fn locate(&self, viewer: &Viewer, emails: Vec<EmailId>) -> Result<Located, StoreError> {
         if emails.is_empty() {
             return Ok(Located::default());
         }
-        Ok(self.latest(account).await?.locate(&emails))
+        Ok(self.latest(viewer).await?.locate(&emails))
     }
 
     /// Returns the key that authenticates the IDs of an account's uploads.
@@ -117,18 +128,18 @@ impl EmailService {
         if header.version != State::default() {
             return Ok(header.upload_key);
         }
-        Ok(self.current(account).await?.header.upload_key)
+        Ok(self.current(&account.into()).await?.header.upload_key)
     }
 
     /// Returns the view, with everything that was committed before the call, and equal to the index. Cancel-safe.
-    pub(crate) async fn current(&self, account: AccountId) -> Result<HeldView, StoreError> {
+    pub(crate) async fn current(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
         if self.store.feature_level() < FeatureLevel::IDENTITIES {
             return Err(StoreError::unavailable(
                 "JMAP needs `facteur cluster finalize-upgrade`",
             ));
         }
-        let until = Instant::now() + INDEXING_TIME_MAX;
-        let mut view = self.latest(account).await?;
+        let (account, until) = (viewer.account, Instant::now() + INDEXING_TIME_MAX);
+        let mut view = self.latest(viewer).await?;
         while !view.is_indexed() {
             if Instant::now() > until {
                 return Err(StoreError::unavailable("the account is still being indexed"));
@@ -138,11 +149,9 @@ impl EmailService {
             (view, update) = self.compute(view, move |view| view.next_update(stamps)).await?;
             let Some(update) = update else { continue };
             view = match self.commit(account, update).await {
-                Ok(()) => self.confirm(account, view).await?,
+                Ok(()) => self.confirm(viewer, view).await?,
                 // An entry of an earlier call or leader has overtaken it.
-                Err(StoreError::Rejected(Rejection::DecisionConflict)) => {
-                    self.catch_up(account, view).await?
-                }
+                Err(StoreError::Rejected(Rejection::DecisionConflict)) => self.catch_up(viewer, view).await?,
                 Err(error) => return Err(error),
             };
         }
@@ -150,12 +159,13 @@ impl EmailService {
     }
 
     /// Returns the view, with everything that was committed before the call.
-    async fn latest(&self, account: AccountId) -> Result<HeldView, StoreError> {
-        let view = self.views.lock().get(account);
-        self.catch_up(account, view.lock_owned().await).await
+    async fn latest(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
+        let view = self.views.lock().get(viewer);
+        self.catch_up(viewer, view.lock_owned().await).await
     }
 
-    async fn catch_up(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+    async fn catch_up(&self, viewer: &Viewer, mut view: HeldView) -> Result<HeldView, StoreError> {
+        let account = viewer.account;
         let now = self.store.read_account(account, |rows| {
             Ok((tables::account(rows)?.modseq, read::email_index(rows)?))
         });
@@ -182,8 +192,8 @@ impl EmailService {
         });
         let views = &mut self.views.lock();
         match &refreshed {
-            Ok(view) => views.resize(account, view.bytes()),
-            Err(_) => views.remove(account),
+            Ok(view) => views.resize(viewer, view.bytes()),
+            Err(_) => views.remove(viewer),
         }
         refreshed
     }
@@ -208,14 +218,14 @@ impl EmailService {
     }
 
     /// Tells the view the numbers that its update has got.
-    async fn confirm(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+    async fn confirm(&self, viewer: &Viewer, mut view: HeldView) -> Result<HeldView, StoreError> {
         let header = self
             .store
-            .read_account(account, |rows| Ok(read::email_index(rows)?))
+            .read_account(viewer.account, |rows| Ok(read::email_index(rows)?))
             .await?;
         match view.confirm(&header) {
             true => Ok(view),
-            false => self.catch_up(account, view).await,
+            false => self.catch_up(viewer, view).await,
         }
     }
 

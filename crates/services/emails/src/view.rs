@@ -1,9 +1,11 @@
 //! One account's Emails, threads and mailboxes in memory.
 
 mod refresh;
+mod shared;
 mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use account_store::Listed;
 use bytes::Bytes;
@@ -11,13 +13,15 @@ use foldhash::{HashMap, HashSet};
 use mailstore::emails::edit::Located;
 use mailstore::emails::index::{IndexHeader, IndexedMailbox, Stamp};
 use mailstore::emails::{
-    CountedMailbox, Counts, Email, EmailCopy, SEEN, Selection, Snapshot, State, keywords_of, system_flag,
+    CountedMailbox, Counts, Email, EmailCopy, SEEN, Scope, Selection, Snapshot, State, keywords_of,
+    system_flag,
 };
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::{MailboxId, ModSeq, Uid};
 
+use self::shared::SharedIndex;
 use crate::query::Findings;
 
 /// The memory that an Email with one copy takes, and a mailbox.
@@ -48,6 +52,8 @@ pub(crate) struct View {
     trash: Option<MailboxId>,
     /// The keys of the last query that was sorted by content, for its further pages.
     pub(crate) sort_keys: Option<Findings>,
+    /// What takes the place of the replicated index in the view of other users.
+    pub(crate) shared: Option<SharedIndex>,
 }
 
 /// What the stamp of a new Email is derived from.
@@ -101,6 +107,14 @@ impl Entry {
 }
 
 impl View {
+    /// Returns an empty view, of the whole account or of a scope.
+    pub(crate) fn of(scope: Option<Arc<Scope>>) -> Self {
+        Self {
+            shared: scope.map(SharedIndex::of),
+            ..Self::default()
+        }
+    }
+
     /// Returns a value that changes with every change of the messages or the index.
     pub(crate) fn version(&self) -> Option<(ModSeq, State)> {
         Some((self.modseq?, self.header.version))
@@ -108,7 +122,11 @@ impl View {
 
     /// Returns whether it has the messages and the index of this moment.
     pub(crate) fn is_at(&self, modseq: ModSeq, header: &IndexHeader) -> bool {
-        self.modseq == Some(modseq) && self.header == *header && !self.is_ahead
+        self.modseq == Some(modseq) && self.follows(header)
+    }
+
+    fn follows(&self, header: &IndexHeader) -> bool {
+        self.shared.is_some() || (self.header == *header && !self.is_ahead)
     }
 
     /// Returns whether the index has all its changes, so that it can answer.
@@ -133,6 +151,10 @@ impl View {
         self.emails.len() * EMAIL_BYTES
             + (1 + self.mailboxes.len()) * MAILBOX_BYTES
             + self.sort_keys.as_ref().map_or(0, Findings::bytes)
+            + self
+                .shared
+                .as_ref()
+                .map_or(0, |shared| shared.bytes(self.emails.len()))
     }
 
     pub(crate) fn snapshot(&self, selection: &Selection) -> Snapshot {

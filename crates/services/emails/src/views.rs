@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use lru::LruCache;
 use mailstore::AccountId;
-use mailstore::emails::Snapshot;
+use mailstore::emails::{Scope, Snapshot};
 
 use crate::view::View;
 
@@ -13,10 +13,25 @@ use crate::view::View;
 const OVERVIEWS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("invariant: not zero");
 const OVERVIEW_MAILBOXES_MAX: usize = 100;
 
+/// Whose mail is seen, and how much of it. Users with the same scope share a view.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Viewer {
+    /// The owner.
+    pub account: AccountId,
+    /// `None` for the owner, who sees everything.
+    pub scope: Option<Arc<Scope>>,
+}
+
+impl From<AccountId> for Viewer {
+    fn from(account: AccountId) -> Self {
+        Self { account, scope: None }
+    }
+}
+
 /// The views with their sizes, the most recently used first.
 pub(crate) struct Views {
     pub(crate) overviews: LruCache<AccountId, Snapshot>,
-    all: LruCache<AccountId, (Arc<tokio::sync::Mutex<View>>, usize)>,
+    all: LruCache<Viewer, (Arc<tokio::sync::Mutex<View>>, usize)>,
     bytes: usize,
     bytes_max: usize,
 }
@@ -32,22 +47,25 @@ impl Views {
     }
 
     pub(crate) fn has(&self, account: AccountId) -> bool {
-        self.all.contains(&account)
+        self.all.contains(&account.into())
     }
 
-    /// Returns an account's view, which may be empty.
-    pub(crate) fn get(&mut self, account: AccountId) -> Arc<tokio::sync::Mutex<View>> {
-        self.overviews.pop(&account);
-        Arc::clone(&self.all.get_or_insert(account, Default::default).0)
+    /// Returns a view, which may be empty.
+    pub(crate) fn get(&mut self, viewer: &Viewer) -> Arc<tokio::sync::Mutex<View>> {
+        if viewer.scope.is_none() {
+            self.overviews.pop(&viewer.account);
+        }
+        let empty = || (Arc::new(View::of(viewer.scope.clone()).into()), 0);
+        Arc::clone(&self.all.get_or_insert(viewer.clone(), empty).0)
     }
 
-    pub(crate) fn remove(&mut self, account: AccountId) {
-        self.bytes -= self.all.pop(&account).map_or(0, |(_, bytes)| bytes);
+    pub(crate) fn remove(&mut self, viewer: &Viewer) {
+        self.bytes -= self.all.pop(viewer).map_or(0, |(_, bytes)| bytes);
     }
 
     /// Records the size of a view, and drops others beyond the budget. One that is in use stays, or its account would be loaded twice.
-    pub(crate) fn resize(&mut self, account: AccountId, bytes: usize) {
-        if let Some((_, known)) = self.all.get_mut(&account) {
+    pub(crate) fn resize(&mut self, viewer: &Viewer, bytes: usize) {
+        if let Some((_, known)) = self.all.get_mut(viewer) {
             self.bytes = self.bytes - std::mem::replace(known, bytes) + bytes;
         }
         for _ in 0..self.all.len() {
@@ -55,14 +73,14 @@ impl Views {
             else {
                 return;
             };
-            let oldest = *oldest;
+            let oldest = oldest.clone();
             if Arc::strong_count(view) == 1 {
                 self.bytes -= bytes;
                 let overview = view.try_lock().ok().and_then(|view| view.overview());
-                if let Some(overview) =
-                    overview.filter(|overview| overview.mailboxes.len() <= OVERVIEW_MAILBOXES_MAX)
-                {
-                    self.overviews.put(oldest, overview);
+                if let Some(overview) = overview.filter(|overview| {
+                    oldest.scope.is_none() && overview.mailboxes.len() <= OVERVIEW_MAILBOXES_MAX
+                }) {
+                    self.overviews.put(oldest.account, overview);
                 }
                 self.all.pop(&oldest);
             } else {

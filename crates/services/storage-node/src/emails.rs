@@ -1,18 +1,20 @@
 //! The `Emails` port.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use account_store::{Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
+use emails::Viewer;
 use futures::future::BoxFuture;
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, MessageCommand, NewDelivery};
-use mailstore::emails::edit::{EditCommand, EditRequest, Edited, Relocation};
+use mailstore::emails::edit::{EditCommand, EditRequest, Edited, Reader, Relocation};
 use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use mailstore::emails::{
-    ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
+    ObjectChanges, ObjectType, Profile, Scope, Selection, SendRefusal, Snapshot, State, Submission,
 };
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError, Vacation, VacationSwap};
@@ -25,7 +27,7 @@ use mailstore::support::{
     HistoryItem, HistoryKind, SubmissionChange, SubmissionLabel, SubmissionList, SubmissionSelection,
     submission_change,
 };
-use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
+use mailstore::{MailboxId, ModSeq, Rejection, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
@@ -40,8 +42,8 @@ const SCHEDULED_HOURS_MAX: u64 = 4;
 #[async_trait]
 impl Emails for Node {
     async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError> {
-        self.store.authorise(caller, Right::Read).await?;
-        Box::pin(self.emails.snapshot(caller.owner, selection)).await
+        let viewer = self.viewer(caller, Right::Read).await?;
+        Box::pin(self.emails.snapshot(&viewer, selection)).await
     }
 
     async fn object_changes(
@@ -51,8 +53,8 @@ impl Emails for Node {
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
-        self.store.authorise(caller, Right::Read).await?;
-        Box::pin(self.emails.changes(caller.owner, of, since, objects_max)).await
+        let viewer = self.viewer(caller, Right::Read).await?;
+        Box::pin(self.emails.changes(&viewer, of, since, objects_max)).await
     }
 
     async fn query_emails(
@@ -61,9 +63,9 @@ impl Emails for Node {
         query: &EmailQuery,
         window: Window,
     ) -> Result<EmailPage, StoreError> {
-        self.store.authorise(caller, Right::Read).await?;
+        let viewer = self.viewer(caller, Right::Read).await?;
         let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
-        Box::pin(self.emails.query(caller.owner, query, window, &search)).await
+        Box::pin(self.emails.query(&viewer, query, window, &search)).await
     }
 
     async fn query_changes(
@@ -72,9 +74,9 @@ impl Emails for Node {
         query: &EmailQuery,
         since: State,
     ) -> Result<Option<QueryChanges>, StoreError> {
-        self.store.authorise(caller, Right::Read).await?;
+        let viewer = self.viewer(caller, Right::Read).await?;
         let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
-        Box::pin(self.emails.query_changes(caller.owner, query, since, &search)).await
+        Box::pin(self.emails.query_changes(&viewer, query, since, &search)).await
     }
 
     async fn submit_if(
@@ -95,7 +97,9 @@ impl Emails for Node {
         command: Command,
         guard: &Guard,
     ) -> Result<Reply, StoreError> {
-        self.authorise_edit(caller).await?;
+        // The command itself is checked as in IMAP.
+        self.viewer(caller, Right::Change).await?;
+        self.check_finalized()?;
         self.submit_command(caller, request, command, guard.clone()).await
     }
 
@@ -105,14 +109,20 @@ impl Emails for Node {
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Result<Edited, SendRefusal>, StoreError> {
-        self.authorise_edit(caller).await?;
+        let viewer = self.viewer(caller, Right::Change).await?;
+        self.check_finalized()?;
         let request = own(caller, request)?;
+        if edit.submission.is_some() && viewer.scope.is_some() {
+            return Err(StoreError::Unauthorized);
+        }
         if let Some(submission) = &edit.submission
             && let Some(refusal) = self.admit(caller, request, submission).await?
         {
             return Ok(Err(refusal));
         }
-        Box::pin(self.commit_edits(caller, request, edit)).await.map(Ok)
+        Box::pin(self.commit_edits((caller, &viewer), request, edit))
+            .await
+            .map(Ok)
     }
 
     async fn submissions(
@@ -256,6 +266,35 @@ impl Emails for Node {
 impl Node {
     async fn authorise_edit(&self, caller: &Caller) -> Result<(), StoreError> {
         self.store.authorise(caller, Right::Change).await?;
+        self.check_finalized()
+    }
+
+    /// Checks a session, and returns what it sees of the account. The owner needs `right`.
+    async fn viewer(&self, caller: &Caller, right: Right) -> Result<Viewer, StoreError> {
+        let account = caller.owner;
+        if account == caller.actor || self.store.feature_level() < FeatureLevel::SHARED_EMAILS {
+            self.store.authorise(caller, right).await?;
+            return Ok(account.into());
+        }
+        self.store.authorise(caller, Right::Session).await?;
+        let user = self.store.visitor(account, caller.actor).await?;
+        let access = self
+            .store
+            .read_account(account, move |rows| tables::access(rows, &user, None));
+        let listed = access
+            .await?
+            .mailboxes
+            .into_iter()
+            .filter(|one| !one.mailbox.is_virtual);
+        let scope = Scope(listed.map(|one| (one.mailbox.id, one.rights)).collect());
+        if scope.0.is_empty() {
+            return Err(Rejection::NoSuchAccount.into());
+        }
+        let scope = Some(Arc::new(scope));
+        Ok(Viewer { account, scope })
+    }
+
+    fn check_finalized(&self) -> Result<(), StoreError> {
         match self.store.feature_level() >= FeatureLevel::IDENTITIES {
             true => Ok(()),
             false => Err(StoreError::unavailable(
@@ -283,14 +322,14 @@ impl Node {
 
     async fn commit_edits(
         &self,
-        caller: &Caller,
+        (caller, viewer): (&Caller, &Viewer),
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Edited, StoreError> {
         let account = caller.owner;
         let located = self
             .emails
-            .locate(account, edit.edits.existing().collect())
+            .locate(viewer, edit.edits.existing().collect())
             .await?;
         let changed = edit
             .edits
@@ -305,6 +344,10 @@ impl Node {
             unscripted: self.delivery.imapsieve.unscripted(account, changed).await?,
             located,
             charges_net_size: self.store.feature_level() >= FeatureLevel::SUBMISSIONS,
+            reader: viewer.scope.as_deref().cloned().map(|scope| Reader {
+                account: caller.actor,
+                scope,
+            }),
             ..EditCommand::default()
         }));
         let mut proposal = Proposal {

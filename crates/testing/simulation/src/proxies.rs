@@ -52,6 +52,7 @@ pub(crate) fn options(name: &str, public: Option<&str>) -> ProxyOptions {
 
 fn jmap_server(
     (logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>),
+    public_account: Option<mailstore::address::Address>,
     edits_stepwise: Arc<AtomicBool>,
 ) -> HttpServer {
     let options = jmap::JmapOptions {
@@ -63,6 +64,7 @@ fn jmap_server(
         memory_bytes_max: 256 << 20,
         upload_age_max: Duration::from_hours(24),
         reserved_names: vec![mailstore::namespace::OTHER_USERS.to_owned()],
+        public_account,
         connections: listener::ConnectionLimits::default(),
         handshake_max: Duration::from_secs(10),
         logins,
@@ -76,7 +78,7 @@ fn jmap_server(
         environment,
         support: Box::new(move || match edits_stepwise.load(Ordering::Relaxed) {
             true => jmap::StorageSupport::Stepwise,
-            false => jmap::StorageSupport::Recording,
+            false => jmap::StorageSupport::Sharing,
         }),
     };
     jmap::server(options, parts, &opentelemetry::global::meter("simulation"))
@@ -93,11 +95,14 @@ impl Proxies {
     ) {
         let name = options.logins.name.to_string();
         let parts = (options.logins.clone(), router.clone(), Arc::clone(&environment));
+        let public_account = options.public_account.clone();
         let proxy = Proxy::new(options, Arc::new(router.clone()), Arc::new(router), environment);
         let edits_stepwise = Arc::clone(&self.edits_stepwise);
         let running = RunningProxy {
             proxy,
-            jmap: LazyLock::new(Box::new(move || jmap_server(parts, edits_stepwise))),
+            jmap: LazyLock::new(Box::new(move || {
+                jmap_server(parts, public_account, edits_stepwise)
+            })),
             connections: JoinSet::new(),
             process,
         };

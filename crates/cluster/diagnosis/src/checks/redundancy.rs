@@ -63,6 +63,7 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
         return Vec::new();
     };
     let (mut bodies, mut lacking, mut behind) = (0, Vec::new(), Vec::new());
+    let mut has_no_peer = false;
     for (group, placed) in &topology.groups {
         let is_moving = |replica| {
             placed
@@ -78,6 +79,7 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
             Voter::Behind if state.has_diverged(*group, id) => {}
             Voter::LacksBodies(missing) => {
                 bodies += missing;
+                has_no_peer |= placed.replicas.len() == 1;
                 lacking.push(*group);
             }
             // A group without a leader is a finding of its own.
@@ -91,7 +93,10 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
     ];
     let problems = findings.into_iter().filter_map(|(finding, groups)| {
         let text = format!("{finding} in {}", format_groups(&groups)?);
-        let advice = "It catches up by itself; stop no other node meanwhile. If it makes no progress, its log says why.";
+        let advice = match has_no_peer {
+            true => "No other node has a copy. The log names the accounts whose mail is missing; restore them from a backup.",
+            false => "It catches up by itself; stop no other node meanwhile. If it makes no progress, its log says why.",
+        };
         let fix = Fix::new(advice, format!("facteur group show {}", groups.first()?.0));
         Some(Problem::new(Check::Nodes, &text, fix))
     });

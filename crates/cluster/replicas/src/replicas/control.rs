@@ -196,11 +196,7 @@ impl GroupControl for Replicas {
             diverged: self.diverged_groups(),
             current_standbys: self.current_standbys(),
             layout: Some(self.layout_report()),
-            spare_bytes: if self.disk_at_reserve() {
-                0
-            } else {
-                content.spare_bytes()
-            },
+            spare_bytes: self.spare_bytes(),
         })
     }
 

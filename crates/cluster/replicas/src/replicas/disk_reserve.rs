@@ -16,6 +16,8 @@ use super::report::within;
 
 /// Interval between free-space checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Bodies are taken to need at least this share of their size in the tables.
+const BODY_BYTES_PER_TABLE_BYTE: u64 = 32;
 
 /// Returns whether the disk counts as low on space, given the previous result.
 fn is_low_on_space(free_bytes: u64, reserve_bytes: u64, lacked: bool) -> bool {
@@ -32,6 +34,22 @@ impl Replicas {
     #[must_use]
     pub fn disk_at_reserve(&self) -> bool {
         self.inner.step_down.disk_at_reserve.load(Ordering::Relaxed)
+    }
+
+    /// Returns how many bytes of bodies still fit above the reserves. The tables grow with them, and may be on another file system.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        if self.disk_at_reserve() {
+            return 0;
+        }
+        let content = &self.inner.content;
+        let tables = DiskPath::new("tables")
+            .ok()
+            .filter(|_| content.reserves().are_several());
+        let tables = tables.and_then(|path| content.reserves().space(&*self.inner.disk, &path).ok());
+        let room = tables.map_or(u64::MAX, |space| {
+            space.spare_bytes().saturating_mul(BODY_BYTES_PER_TABLE_BYTE)
+        });
+        content.spare_bytes().min(room)
     }
 
     /// Declines leadership while free space is below a reserve, where new mail is rejected. Never returns;

@@ -134,7 +134,7 @@ impl Replicas {
     /// Returns what this node's bodies take of its disk.
     #[must_use]
     pub fn disk_usage(&self) -> DiskUsage {
-        self.inner.content.disk_usage()
+        self.inner.content.disk_usage(self.spare_bytes())
     }
 
     /// Returns the disk space that this node's replicas take, without garbage.

@@ -183,7 +183,7 @@ impl StoredContent {
     }
 
     /// Returns what the bodies take of the disk, including the cached ones of offloaded mail.
-    pub(crate) fn disk_usage(&self) -> DiskUsage {
+    pub(crate) fn disk_usage(&self, spare_bytes: u64) -> DiskUsage {
         let store = &self.inner.store;
         let body_bytes = store
             .groups()
@@ -191,12 +191,7 @@ impl StoredContent {
             .map(|group| store.group_len(group))
             .sum();
         let segments = store.usage();
-        DiskUsage::new(
-            body_bytes,
-            segments.live_bytes,
-            segments.bytes,
-            self.spare_bytes(),
-        )
+        DiskUsage::new(body_bytes, segments.live_bytes, segments.bytes, spare_bytes)
     }
 
     /// Returns the groups with local blobs or pages.

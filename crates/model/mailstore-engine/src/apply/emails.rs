@@ -51,7 +51,7 @@ pub(super) fn run(
     if let Some(mail) = &command.outgoing {
         // The edits are those of the Email that is sent. Of two calls that send and destroy it, only the first finds it.
         let sent = Vec::from_iter(command.edits.existing());
-        let found = locate::copies(steps.rows(), &command.located, sent.iter())?;
+        let found = locate::copies(steps.rows(), command, sent.iter())?;
         if !sent.iter().all(|id| found.contains_key(id)) {
             return Err(Rejection::NoSuchMessage.into());
         }
@@ -92,7 +92,7 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
         && refusals.values().all(report::is_of_quota)
     {
         let unchanged = destroy.iter().filter(|id| !edits.update.contains_key(id));
-        let replaced = locate::copies(steps.rows(), &command.located, unchanged)?;
+        let replaced = locate::copies(steps.rows(), command, unchanged)?;
         let refused = edits
             .create
             .iter()
@@ -105,14 +105,14 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     // A client replaces a draft by creating one and destroying the other.
     let keeps_drafts = edits.keeps_drafts || !refusals.is_empty();
 
-    let found = locate::copies(steps.rows(), &command.located, edits.update.keys())?;
+    let found = locate::copies(steps.rows(), command, edits.update.keys())?;
     let plans = edits.update.iter().map(|(id, patch)| {
         let copies = found.get(id).ok_or(Rejection::NoSuchMessage);
         (*id, copies.and_then(|copies| plan::update(copies, patch)))
     });
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
-    let found = locate::copies(steps.rows(), &command.located, destroy.iter())?;
+    let found = locate::copies(steps.rows(), command, destroy.iter())?;
     let mailboxes = match keeps_drafts {
         true => read::mailboxes(steps.rows())?,
         false => Vec::new(),
@@ -168,12 +168,14 @@ fn create(steps: &mut Steps<'_>, new: &NewEmail) -> Result<(), Abort> {
         || mailboxes
             .iter()
             .any(|mailbox| mailbox.name.as_str().eq_ignore_ascii_case(OUTBOX));
-    if is_written && new.message.size <= SHORT_MESSAGE_BYTES_MAX {
+    if is_written && new.message.size <= SHORT_MESSAGE_BYTES_MAX && steps.is_by_owner() {
         steps.allowance = Some(WRITING_ALLOWANCE);
     }
+    let mut message = new.message.clone();
+    steps.rights(first.id).restrict(&mut message.flags);
     let append = MessageCommand::Append {
         mailbox: first.name.clone(),
-        messages: vec![new.message.clone()],
+        messages: vec![message],
         create: false,
     };
     let Reply::Appended(appended) = steps.run(Command::Message(append), Some(first.id))? else {

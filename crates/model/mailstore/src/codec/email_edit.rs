@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use super::field::{all, bytes_of, each, email_id, name, optional, required};
 use super::proto;
 use super::reply::{rejection, rejection_number};
+use crate::emails::Scope;
 use crate::emails::edit::{
-    EditCommand, Edited, Edits, Located, NewEmail, Operation, Patch, Relocation, SetPatch,
+    EditCommand, Edited, Edits, Located, NewEmail, Operation, Patch, Reader, Relocation, SetPatch,
 };
 use crate::error::DecodeError;
-use crate::ids::{MailboxId, ModSeq};
+use crate::ids::{AccountId, MailboxId, ModSeq};
+use crate::rights::Rights;
 use crate::undelete::SelfServicePolicy;
 
 fn numbers<'a>(mailboxes: impl IntoIterator<Item = &'a MailboxId>) -> Vec<u32> {
@@ -43,6 +45,7 @@ impl From<&EditCommand> for proto::EditCommand {
             purge: undelete.is_some_and(|policy| policy.purge),
             trash_allowance: Some((&command.trash_allowance).into()),
             charges_net_size: command.charges_net_size,
+            reader: command.reader.as_ref().map(Into::into),
         }
     }
 }
@@ -68,6 +71,43 @@ impl TryFrom<proto::EditCommand> for EditCommand {
             undelete: command.retains.then_some(self_service),
             trash_allowance: required(command.trash_allowance, "trash allowance")?,
             charges_net_size: command.charges_net_size,
+            reader: optional(command.reader)?,
+        })
+    }
+}
+
+impl From<&Reader> for proto::EmailReader {
+    fn from(reader: &Reader) -> Self {
+        let mailboxes = reader
+            .scope
+            .0
+            .iter()
+            .map(|(mailbox, rights)| proto::ReaderRights {
+                mailbox: mailbox.0,
+                rights: rights.0.into(),
+            });
+        Self {
+            account: bytes_of(&reader.account.0),
+            mailboxes: mailboxes.collect(),
+        }
+    }
+}
+
+impl TryFrom<proto::EmailReader> for Reader {
+    type Error = DecodeError;
+
+    fn try_from(reader: proto::EmailReader) -> Result<Self, DecodeError> {
+        let mailboxes = reader.mailboxes.into_iter().map(|one| {
+            let rights = one
+                .rights
+                .try_into()
+                .map_err(|_| DecodeError::Invalid("rights"))?;
+            Ok((MailboxId(one.mailbox), Rights(rights)))
+        });
+        let account = reader.account[..].try_into();
+        Ok(Self {
+            account: AccountId(account.map_err(|_| DecodeError::Invalid("reader"))?),
+            scope: Scope(mailboxes.collect::<Result<_, DecodeError>>()?),
         })
     }
 }

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Submission;
+use super::{Scope, Submission};
 use crate::account::QuotaUsage;
 use crate::command::{Command, MessageCommand};
 use crate::error::Rejection;
-use crate::ids::{MailboxId, ModSeq};
+use crate::ids::{AccountId, MailboxId, ModSeq};
 use crate::limits::{EDITED_EMAILS_MAX, EDITED_PLACES_MAX, MAILBOXES_PER_EMAIL_MAX};
 use crate::message::{EmailId, NewMessage};
 use crate::name::MailboxName;
@@ -188,6 +188,17 @@ pub struct EditCommand {
     pub trash_allowance: QuotaUsage,
     /// Whether the creations may use the quota that the destructions free, as from feature level 14 on.
     pub charges_net_size: bool,
+    /// Who edits, unless it is the owner; from feature level 15 on.
+    pub reader: Option<Reader>,
+}
+
+/// Another user who edits. They find only the copies in their scope, and each step needs the rights that it needs in IMAP.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Reader {
+    /// Their account.
+    pub account: AccountId,
+    /// Their rights when the leader proposed the edits.
+    pub scope: Scope,
 }
 
 /// The copies of some Emails at one moment. No row leads from an EMAILID to its copies, so `apply` starts from these, and looks for
@@ -226,7 +237,7 @@ pub struct Edited {
     /// | `NoSuchMessage` | The Email does not exist |
     /// | `NoSuchMailbox` | It would be in no mailbox, or in one that does not exist |
     /// | `TooManyMailboxes` | It would be in more than [`MAILBOXES_PER_EMAIL_MAX`] |
-    /// | `NotPermitted` | It is a draft that [is kept](Edits::keeps_drafts) |
+    /// | `NotPermitted` | It is a draft that [is kept](Edits::keeps_drafts), or a [`Reader`] lacks a right |
     pub refusals: BTreeMap<(Operation, EmailId), Rejection>,
     /// By how much the others have raised the account's modification sequence.
     pub modseq_steps: u64,

@@ -1,4 +1,4 @@
-//! The mail of the caller's own account, as JMAP sees it.
+//! The mail of an account, as JMAP sees it.
 
 pub use bytes::Bytes;
 
@@ -22,6 +22,9 @@ port! {
 
     /// Every answer covers the whole account as it is at the time of the call. Each call fails with [`StoreError::Unavailable`] until the
     /// account is indexed, and continues that work.
+    ///
+    /// From feature level 15 on, other users may read and edit. For them the account is their [`Scope`](crate::emails::Scope), and does
+    /// not exist if that is empty.
     pub trait Emails: Send + Sync {
         /// Returns the states, and the selected objects.
         ///

@@ -23,7 +23,7 @@ pub(super) use line_ends::has_stray_return;
 pub(crate) use query::SORTS;
 pub(super) use query::{all, parse_filter, query, query_changes};
 pub(super) use read::{Source, get, parse};
-pub(super) use set::{Outcome, Records, import, set};
+pub(super) use set::{Outcome, Records, copy, import, set};
 
 pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     Ok(standard::changes(call, ObjectType::Email, arguments).await?.0)

@@ -6,9 +6,10 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::MailboxId;
-use mailstore::emails::{CountedMailbox, ObjectId, ObjectType};
+use mailstore::emails::{CountedMailbox, ObjectId, ObjectType, Snapshot};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::SEPARATOR;
+use mailstore::rights::Rights;
 use serde_json::{Value, json};
 
 use super::standard::{
@@ -19,6 +20,8 @@ use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
 use crate::ids;
 use crate::limits::{CONFLICTS_MAX, MAILBOX_FILTER_BYTES_MAX};
+use crate::login::User;
+use crate::sharing::Visit;
 pub(super) use set::set;
 
 const COUNTS: [&str; 4] = ["totalEmails", "unreadEmails", "totalThreads", "unreadThreads"];
@@ -36,17 +39,32 @@ const PROPERTIES: [&str; 11] = [
     "isSubscribed",
 ];
 
-/// The mailboxes of an account.
-pub(super) struct Tree(pub(super) BTreeMap<MailboxId, CountedMailbox>);
+/// The mailboxes of an account, and the user's rights if it is not their own.
+pub(super) struct Tree(pub(super) BTreeMap<MailboxId, CountedMailbox>, Option<Visit>);
 
 impl Tree {
+    /// Returns the tree of the user's own account.
     pub(super) fn of(mailboxes: Vec<CountedMailbox>) -> Self {
         Self(
             mailboxes
                 .into_iter()
                 .map(|mailbox| (mailbox.id, mailbox))
                 .collect(),
+            None,
         )
+    }
+
+    /// Returns the tree, with the rest of the snapshot that it is of.
+    pub(super) async fn read(user: &User) -> Result<(Self, Snapshot), MethodError> {
+        let (mut snapshot, visit) = user.mailboxes().await?;
+        let Self(mailboxes, _) = Self::of(std::mem::take(&mut snapshot.mailboxes));
+        Ok((Self(mailboxes, visit), snapshot))
+    }
+
+    fn rights(&self, mailbox: MailboxId) -> Rights {
+        self.1.as_ref().map_or(Rights::ALL, |visit| {
+            visit.rights.get(&mailbox).copied().unwrap_or_default()
+        })
     }
 
     pub(super) fn find(&self, id: &str) -> Option<&CountedMailbox> {
@@ -75,7 +93,8 @@ impl Tree {
     }
 
     fn object(&self, mailbox: &CountedMailbox) -> Value {
-        let (counts, is_movable) = (mailbox.counts, !mailbox.name.is_inbox());
+        let (counts, has) = (mailbox.counts, |needed| self.rights(mailbox.id).contains(needed));
+        let is_movable = !mailbox.name.is_inbox() && has(Rights::DELETE_MAILBOX);
         json!({
             "id": mailbox.id.object_id(),
             "name": self.own_name(mailbox),
@@ -87,8 +106,10 @@ impl Tree {
             "totalThreads": counts.threads,
             "unreadThreads": counts.unread_threads,
             "myRights": {
-                "mayReadItems": true, "mayAddItems": true, "mayRemoveItems": true, "maySetSeen": true, "maySetKeywords": true,
-                "mayCreateChild": true, "mayRename": is_movable, "mayDelete": is_movable, "maySubmit": true,
+                "mayReadItems": has(Rights::READ), "mayAddItems": has(Rights::INSERT),
+                "mayRemoveItems": has(Rights::DELETE_MESSAGES.with(Rights::EXPUNGE)),
+                "maySetSeen": has(Rights::SEEN), "maySetKeywords": has(Rights::WRITE), "mayCreateChild": has(Rights::CREATE),
+                "mayRename": is_movable, "mayDelete": is_movable, "maySubmit": has(Rights::POST),
             },
             "isSubscribed": mailbox.is_subscribed,
         })
@@ -211,8 +232,7 @@ fn role(mailbox: &CountedMailbox) -> Option<String> {
 
 pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request = Get::parse(call, arguments)?;
-    let snapshot = call.user.mailboxes().await?;
-    let tree = Tree::of(snapshot.mailboxes);
+    let (tree, snapshot) = Tree::read(call.user).await?;
     let objects = match &request.ids {
         Some(given) => given
             .iter()
@@ -233,8 +253,8 @@ pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> Method
 pub(super) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let shape = Shape::take(&mut arguments)?;
     let request: Query = call.parse(arguments)?;
-    let snapshot = call.user.mailboxes().await?;
-    let found = Tree::of(snapshot.mailboxes).list(call, (&request.filter, &request.sort), shape)?;
+    let (tree, snapshot) = Tree::read(call.user).await?;
+    let found = tree.list(call, (&request.filter, &request.sort), shape)?;
     request.page(
         call,
         &ids::state(snapshot.states.mailbox),
@@ -247,7 +267,7 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
     let shape = Shape::take(&mut arguments)?;
     let request: QueryChanges = call.parse(arguments)?;
     for _ in 0..CONFLICTS_MAX {
-        let snapshot = call.user.mailboxes().await?;
+        let (tree, snapshot) = Tree::read(call.user).await?;
         let changes =
             standard::logged_changes(call, ObjectType::Mailbox, &request.since_query_state, u64::MAX).await?;
         if changes.state != snapshot.states.mailbox {
@@ -260,7 +280,6 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
                 continue;
             }
         }
-        let tree = Tree::of(snapshot.mailboxes);
         let found = tree.list(call, (&request.filter, &request.sort), shape)?;
         let set = |ids: Vec<ObjectId>| {
             BTreeSet::from_iter(

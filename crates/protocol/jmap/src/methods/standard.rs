@@ -193,10 +193,20 @@ pub(super) async fn logged_changes(
         ids::parse_state(since).ok_or(CANNOT_CALCULATE)?,
         &call.user.service.parts.emails,
     );
+    let visit = match of {
+        ObjectType::Mailbox => Box::pin(call.user.visit()).await?,
+        ObjectType::Thread | ObjectType::Email => None,
+    };
+    let convert = |state| visit.as_ref().map_or(state, |visit| visit.convert(state));
+    let since = convert(since);
     let changes = call.user.call("object_changes", |caller| async move {
         emails.object_changes(&caller, of, since, objects_max).await
     });
-    changes.await?.ok_or(CANNOT_CALCULATE)
+    let changes = changes.await?.ok_or(CANNOT_CALCULATE)?;
+    Ok(ObjectChanges {
+        state: convert(changes.state),
+        ..changes
+    })
 }
 
 /// Answers /changes from the log. Also returns whether only counts have changed.

@@ -28,7 +28,7 @@ impl AccountStore {
                 let mailbox = MailboxRef::Name(mailbox.clone());
                 let rights = self.require_rights(caller, &mailbox, Rights::INSERT).await?;
                 for message in messages {
-                    restrict(&mut message.flags, rights);
+                    rights.restrict(&mut message.flags);
                 }
                 *create = false;
             }
@@ -52,7 +52,7 @@ impl AccountStore {
                     .await?;
                 let target = MailboxRef::Name(target.clone());
                 let rights = self.require_rights(caller, &target, Rights::INSERT).await?;
-                restrict(&mut message.flags, rights);
+                rights.restrict(&mut message.flags);
             }
             // These commands preserve flags, so they require the right to set every flag in the target. Other users go
             // through transfers.
@@ -91,15 +91,7 @@ pub(super) fn intersection(one: FlagBits, other: FlagBits) -> FlagBits {
     FlagBits(one.0 & other.0)
 }
 
-/// Drops the flags that `rights` do not allow to change.
-fn restrict(flags: &mut NamedFlags, rights: Rights) {
-    flags.system = intersection(flags.system, rights.changeable_flags());
-    if !rights.contains(Rights::WRITE) {
-        flags.keywords.clear();
-    }
-}
-
-/// Like [`restrict`], for STORE, which is refused only if it names flags and none of them may be changed (RFC 4314 §4).
+/// Like [`Rights::restrict`], for STORE, which is refused only if it names flags and none of them may be changed (RFC 4314 §4).
 fn restrict_store(
     operation: FlagOperation,
     flags: &mut NamedFlags,
@@ -107,7 +99,7 @@ fn restrict_store(
 ) -> Result<FlagOperation, Rejection> {
     let changeable = rights.changeable_flags();
     let named = *flags != NamedFlags::default();
-    restrict(flags, rights);
+    rights.restrict(flags);
     let is_permitted = match operation {
         FlagOperation::Add | FlagOperation::Remove => !named || *flags != NamedFlags::default(),
         FlagOperation::Replace => changeable != FlagBits::EMPTY,

@@ -1,10 +1,11 @@
 //! Brings a view up to date with the rows of its account.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use account_store::{Listed, tables};
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
-use mailstore::emails::{Counts, SORT_ORDER_ENTRY};
+use mailstore::emails::{Counts, SORT_ORDER_ENTRY, Scope};
 use mailstore::flags::SystemFlag;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::{EmailId, MessageRecord, MessageState};
@@ -19,22 +20,36 @@ impl View {
     /// Applies the changes of the messages. It starts again if the index is not the one that it knows, and returns whether it has.
     pub(crate) fn refresh(&mut self, rows: &dyn ReadRows) -> Result<bool, StoreError> {
         let (account, header) = (tables::account(rows)?, read::email_index(rows)?);
-        let is_void = self.modseq.take().is_none_or(|known| known > account.modseq)
-            || self.is_ahead
-            || self.header != header;
+        let scope = self.shared.as_ref().map(|shared| Arc::clone(&shared.scope));
+        let is_void = self.modseq.take().is_none_or(|known| known > account.modseq) || !self.follows(&header);
         if is_void {
-            *self = Self {
-                header,
-                ..Self::default()
-            };
-            self.load_index(rows)?;
+            *self = Self::of(scope.clone());
+            if scope.is_none() {
+                self.header = header;
+                self.load_index(rows)?;
+            }
         }
-        let (orders, tree) = (sort_orders(rows, account.id)?, read::mailbox_tree(rows)?);
+        self.refresh_mailboxes(rows, account.id, scope.as_deref())?;
+        (self.modseq, self.has_changed_mailboxes) = (Some(account.modseq), true);
+        Ok(is_void)
+    }
+
+    /// The owner's subscriptions and sort orders are private.
+    fn refresh_mailboxes(
+        &mut self,
+        rows: &dyn ReadRows,
+        account: AccountId,
+        scope: Option<&Scope>,
+    ) -> Result<(), StoreError> {
+        let (orders, tree) = (sort_orders(rows, account)?, read::mailbox_tree(rows)?);
+        let is_shown = |mailbox: &Mailbox| {
+            !mailbox.is_virtual && scope.is_none_or(|scope| scope.0.contains_key(&mailbox.id))
+        };
         let present = tree
             .entries
             .into_iter()
             .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
-        let present = Vec::from_iter(present.filter(|(mailbox, _)| !mailbox.is_virtual));
+        let present = Vec::from_iter(present.filter(|(mailbox, _)| is_shown(mailbox)));
         let trash = present
             .iter()
             .find(|(mailbox, _)| mailbox.special_use.contains(SpecialUse::TRASH))
@@ -59,14 +74,13 @@ impl View {
         }
         for (stored, is_subscribed) in present {
             let id = stored.id;
-            self.refresh_mailbox(rows, stored)?;
-            if let Some(entry) = self.mailboxes.get_mut(&id) {
+            self.refresh_mailbox(rows, stored, scope.is_none_or(|scope| scope.shows_messages(id)))?;
+            if let Some(entry) = self.mailboxes.get_mut(&id).filter(|_| scope.is_none()) {
                 (entry.is_subscribed, entry.sort_order) =
                     (is_subscribed, orders.get(&id).copied().unwrap_or(0));
             }
         }
-        (self.modseq, self.has_changed_mailboxes) = (Some(account.modseq), true);
-        Ok(is_void)
+        Ok(())
     }
 
     fn load_index(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
@@ -92,7 +106,12 @@ impl View {
         Ok(())
     }
 
-    fn refresh_mailbox(&mut self, rows: &dyn ReadRows, stored: Mailbox) -> Result<(), StoreError> {
+    fn refresh_mailbox(
+        &mut self,
+        rows: &dyn ReadRows,
+        stored: Mailbox,
+        is_readable: bool,
+    ) -> Result<(), StoreError> {
         let (id, newest) = (stored.id, stored.highest_modseq);
         let since = self
             .mailboxes
@@ -102,7 +121,7 @@ impl View {
             Some(entry) => entry.stored = stored,
             None => drop(self.mailboxes.insert(id, MailboxEntry::of(stored))),
         }
-        if since == newest {
+        if since == newest || !is_readable {
             return Ok(());
         }
         let changes = tables::changes(rows, &MailboxRef::Id(id), since)?;

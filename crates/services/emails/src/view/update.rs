@@ -25,7 +25,7 @@ impl View {
     }
 
     /// Returns the next differences, up to the first new Email without a stamp. The view then counts them as indexed, and is void
-    /// unless it is [confirmed](Self::confirm).
+    /// unless it is [confirmed](Self::confirm). That of a scope has nothing to commit.
     pub(crate) fn next_update(&mut self, stamps: HashMap<EmailId, Stamp>) -> Option<IndexUpdate> {
         let mut update = IndexUpdate {
             version: self.header.version,
@@ -44,6 +44,10 @@ impl View {
         self.index_threads(threads, &mut update);
         if self.changed.is_empty() {
             self.index_mailboxes(&mut update);
+        }
+        if self.shared.is_some() {
+            self.record_shared(&update);
+            return None;
         }
         self.is_ahead = !update.changes.is_empty();
         self.is_ahead.then_some(update)

@@ -11,6 +11,7 @@ mod filing;
 mod reading;
 mod scripts;
 mod sending;
+mod shared;
 mod submissions;
 mod typing;
 mod vacation;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mailstore::emails::edit::Located;
+use mailstore::emails::edit::{EditCommand, Located};
 use mailstore::emails::{EmailCopy, keywords_of};
 use mailstore::error::TableError;
 use mailstore::flags::SystemFlag;
@@ -19,7 +19,7 @@ use crate::rows::Rows;
 /// A message gets a new modification sequence when it arrives or loses `\Deleted`, so a copy that the leader did not know has changed since.
 pub(super) fn copies<'a>(
     rows: &dyn Rows,
-    located: &Located,
+    EditCommand { located, reader, .. }: &EditCommand,
     emails: impl Iterator<Item = &'a EmailId>,
 ) -> Result<BTreeMap<EmailId, Vec<EmailCopy>>, TableError> {
     let wanted: BTreeSet<_> = emails.collect();
@@ -33,6 +33,11 @@ pub(super) fn copies<'a>(
     for mailbox in mailboxes(&work, located)?
         .iter()
         .filter(|mailbox| !mailbox.is_virtual)
+        .filter(|mailbox| {
+            reader
+                .as_ref()
+                .is_none_or(|reader| reader.scope.shows_messages(mailbox.id))
+        })
     {
         let states = candidates(&work, mailbox, located)?;
         read::with_records(rows, mailbox.id, &states, &mut |state, record| {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use mailstore::emails::EmailCopy;
 use mailstore::emails::edit::{Patch, SetPatch};
+use mailstore::emails::{EmailCopy, SEEN};
 use mailstore::error::Rejection;
 use mailstore::ids::{MailboxId, Uid};
 use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
+use mailstore::rights::Rights;
 
 /// A command on messages of one mailbox. They run in this order: new copies get the keywords, and a message is copied before it leaves.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +17,26 @@ pub(super) enum Action {
     CopyTo(MailboxId),
     MoveTo(MailboxId),
     Expunge,
+}
+
+impl Action {
+    /// Returns the rights that it needs where the message is (RFC 4314 §4).
+    pub(super) fn needed_rights(&self) -> Rights {
+        match self {
+            Self::AddKeywords(keywords) | Self::RemoveKeywords(keywords) => keywords
+                .iter()
+                .map(|keyword| {
+                    if keyword == SEEN {
+                        Rights::SEEN
+                    } else {
+                        Rights::WRITE
+                    }
+                })
+                .fold(Rights::NONE, Rights::with),
+            Self::CopyTo(_) => Rights::NONE,
+            Self::MoveTo(_) | Self::Expunge => Rights::DELETE_MESSAGES.with(Rights::EXPUNGE),
+        }
+    }
 }
 
 /// Actions, each with the copy that it is for.

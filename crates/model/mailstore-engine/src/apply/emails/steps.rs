@@ -15,6 +15,7 @@ use mailstore::mailbox::Mailbox;
 use mailstore::policy::EntryPolicy;
 use mailstore::query::MailboxRef;
 use mailstore::reply::Reply;
+use mailstore::rights::Rights;
 use mailstore::uid_set::UidSet;
 
 use super::plan::{Action, Plan};
@@ -105,8 +106,29 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
+    pub(super) fn is_by_owner(&self) -> bool {
+        self.command.reader.is_none()
+    }
+
+    /// Returns the rights of who edits.
+    pub(super) fn rights(&self, mailbox: MailboxId) -> Rights {
+        self.command
+            .reader
+            .as_ref()
+            .map_or(Rights::ALL, |reader| reader.scope.rights(mailbox))
+    }
+
+    fn require(&self, mailbox: MailboxId, needed: Rights) -> Result<(), Rejection> {
+        let rights = self.rights(mailbox);
+        rights
+            .contains(needed)
+            .then_some(())
+            .ok_or(rights.error_challenge())
+    }
+
     /// Returns a mailbox that can receive messages.
     pub(super) fn target(&self, id: MailboxId) -> Result<Mailbox, Abort> {
+        self.require(id, Rights::INSERT)?;
         let mailbox = read::mailbox(&self.rows, &MailboxRef::Id(id))?;
         Ok(mailbox
             .filter(|mailbox| !mailbox.is_virtual)
@@ -119,14 +141,13 @@ impl<'a> Steps<'a> {
             command = command.with_undelete(self_service);
         }
         let unscripted = self.command.unscripted.as_ref();
-        if changed
-            .zip(unscripted)
-            .is_some_and(|(changed, unscripted)| !unscripted.contains(&changed))
-        {
-            let context = ImapSieveContext {
-                user: None,
-                has_site_script: true,
-            };
+        let context = ImapSieveContext {
+            user: self.command.reader.as_ref().map(|reader| reader.account),
+            has_site_script: changed
+                .zip(unscripted)
+                .is_some_and(|(changed, unscripted)| !unscripted.contains(&changed)),
+        };
+        if changed.is_some() && (context.has_site_script || context.user.is_some()) {
             command = Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command)));
         }
         let mut work = Workspace::load(&self.rows)?.ok_or(Rejection::NoSuchAccount)?;
@@ -140,6 +161,7 @@ impl<'a> Steps<'a> {
     }
 
     fn act(&mut self, action: &Action, mailbox: MailboxId, uids: UidSet) -> Result<(), Abort> {
+        self.require(mailbox, action.needed_rights())?;
         let flags = |keywords: &[String]| {
             flags_of(keywords.iter().map(String::as_str)).ok_or(Rejection::TooManyKeywords)
         };
@@ -186,6 +208,24 @@ impl<'a> Steps<'a> {
             }
         };
         let reply = self.run(Command::Message(command.clone()), Some(changed))?;
+        self.conclude(mailbox, command, reply)
+    }
+
+    /// Notes what a command has done to messages. New copies lose the flags that may not be set where they are (RFC 4314 §4).
+    fn conclude(&mut self, mailbox: MailboxId, command: MessageCommand, reply: Reply) -> Result<(), Abort> {
+        if let Reply::Copied(copied) = &reply
+            && !self.rights(copied.target).contains(Rights::ADD_WITH_ANY_FLAGS)
+        {
+            let lacking = Rights::ADD_WITH_ANY_FLAGS.without(self.rights(copied.target));
+            let operation = FlagOperation::ReplaceWithin(lacking);
+            let clear = store(
+                copied.target,
+                copied.uids.clone(),
+                operation,
+                NamedFlags::default(),
+            );
+            self.run(Command::Message(clear), Some(copied.target))?;
+        }
         self.relocations.extend(match (command, reply) {
             (MessageCommand::Copy { target, .. }, Reply::Copied(copied)) => {
                 Some(Relocation::Copied(mailbox, target, copied))

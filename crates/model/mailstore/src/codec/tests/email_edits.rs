@@ -65,6 +65,15 @@ pub fn edit_command() -> BoxedStrategy<Box<EditCommand>> {
         |(edits, outgoing, located, unscripted, undelete, trash_allowance)| {
             Box::new(EditCommand {
                 charges_net_size: true,
+                reader: unscripted.as_ref().map(|mailboxes| crate::emails::edit::Reader {
+                    account: crate::AccountId([7; 16]),
+                    scope: crate::emails::Scope(
+                        mailboxes
+                            .iter()
+                            .map(|id| (*id, crate::rights::Rights::ALL))
+                            .collect(),
+                    ),
+                }),
                 edits,
                 outgoing,
                 located,

@@ -116,16 +116,19 @@ async fn commit(
     }
     let refusals = edited.refusals.into_iter().map(|((operation, id), rejection)| {
         tracing::debug!(account = %user.account(), email = ids::email(id), ?operation, %rejection, "refused to edit an Email");
-        ((operation, id), refusal(rejection))
+        ((operation, id), refusal(rejection, user.is_guest()))
     });
     Ok(Ok(refusals.collect()))
 }
 
-fn refusal(rejection: Rejection) -> SetError {
+fn refusal(rejection: Rejection, is_guest: bool) -> SetError {
     match rejection {
         Rejection::NoSuchMessage => SetError::not_found(),
         Rejection::NoSuchMailbox => SetError::no_mailbox(),
         Rejection::TooManyMailboxes => SetError::bare("tooManyMailboxes"),
+        Rejection::NotPermitted if is_guest => {
+            SetError::new("forbidden", "the owner has not allowed this in that mailbox")
+        }
         Rejection::NotPermitted => SetError::kept_draft(),
         other => match Failure::from(StoreError::from(other.clone())) {
             Failure::Record(error) => error,

@@ -1,4 +1,4 @@
-//! Turns the records of `Email/set` and `Email/import` into stored messages, which no mailbox has yet.
+//! Turns the records of `Email/set`, `Email/import` and `Email/copy` into stored messages, which no mailbox has yet.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mail_message::entity::fields_named;
 use mailstore::MailboxId;
 use mailstore::emails::edit::{NewEmail, Patch};
-use mailstore::emails::flags_of;
+use mailstore::emails::{Email, flags_of};
 use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::time::InternalDate;
@@ -15,9 +15,11 @@ use serde_json::Value;
 use super::compose::{compose, message_fields};
 use super::line_ends::with_crlf;
 use super::patch;
+use crate::blobs::BlobName;
 use crate::call::Call;
 use crate::dates;
 use crate::error::{Failure, SetError};
+use crate::login::User;
 use crate::methods::standard::Object;
 
 /// Where and how a new Email is filed.
@@ -65,6 +67,29 @@ pub(super) async fn imported(call: &Call<'_>, record: &mut Object) -> Result<New
     filing.received = filing.received.or(arrival.map(|date| date.unix_seconds));
     let content = with_crlf(content, &call.memory)?;
     filing.store(call, content).await
+}
+
+/// The keywords and the time of arrival are the original's, unless the record has its own.
+pub(super) async fn copied(
+    call: &Call<'_>,
+    record: &mut Object,
+    source: &User,
+    original: Option<&Email>,
+) -> Result<NewEmail, Failure> {
+    let original = original.ok_or_else(SetError::not_found)?;
+    let has_keywords = record.get("keywords").is_some_and(|keywords| !keywords.is_null());
+    let mut filing = Filing::take(call, record)?;
+    if let Some(unknown) = record.keys().find(|name| *name != "id") {
+        return Err(SetError::property(unknown, "a copy has no such property").into());
+    }
+    if !has_keywords {
+        filing.keywords = original.keywords().into_iter().map(str::to_owned).collect();
+    }
+    filing.received.get_or_insert(original.received);
+    let content = source
+        .read_blob(&BlobName::of_email(original.id).to_string(), &call.memory)
+        .await?;
+    filing.store(call, content.ok_or_else(SetError::not_found)?).await
 }
 
 impl Filing {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use mailstore::emails::Selection;
 use mailstore::emails::edit::{Edits, NewEmail, Operation};
+use mailstore::emails::{Email, Selection};
 use mailstore::message::EmailId;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,6 +14,7 @@ use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::{Failure, MethodError, SetError};
 use crate::ids;
+use crate::login::User;
 use crate::methods::standard::{Object, Set, SetResponse, check_count};
 
 pub(in crate::methods) async fn set(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
@@ -50,12 +51,30 @@ pub(in crate::methods) async fn import(call: &mut Call<'_>, arguments: Arguments
         let new = Box::pin(create::imported(call, &mut record)).await;
         records.create(name, outcome.response.of_record(new)?);
     }
-    let mut response = outcome.finish(call, records).await?;
+    outcome.finish(call, records).await.map(only_creations)
+}
+
+/// Creates Emails from those of another account. Each record has its creation ID and its original, if that exists.
+pub(in crate::methods) async fn copy(
+    call: &mut Call<'_>,
+    source: &User,
+    if_in_state: Option<String>,
+    copies: Vec<(String, Object, Option<&Email>)>,
+) -> MethodResult {
+    let outcome = Outcome::begin(call, if_in_state).await?;
+    let mut records = Records::default();
+    for (name, mut record, original) in copies {
+        let new = Box::pin(create::copied(call, &mut record, source, original)).await;
+        records.create(name, outcome.response.of_record(new)?);
+    }
+    outcome.finish(call, records).await.map(only_creations)
+}
+
+fn only_creations(mut response: Value) -> Value {
+    if let Some(members) = response.as_object_mut() {
+        members.retain(|name, _| name.ends_with("reated") || name.ends_with("State"));
+    }
     response
-        .as_object_mut()
-        .into_iter()
-        .for_each(|members| members.retain(|name, _| name.ends_with("reated") || name.ends_with("State")));
-    Ok(response)
 }
 
 /// The parsed records of a call.

@@ -113,9 +113,8 @@ async fn create(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail)
 
 /// Adds a message to the first of its mailboxes, if all exist.
 async fn append(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail) -> Result<(), Failure> {
-    let snapshot = call.user.mailboxes().await?;
+    let (tree, snapshot) = Tree::read(call.user).await?;
     response.observe(call, ids::state(snapshot.states.email))?;
-    let tree = Tree::of(snapshot.mailboxes);
     let all: Option<Vec<_>> = new.mailboxes.iter().map(|id| tree.0.get(id)).collect();
     let first = all.and_then(|all| all.into_iter().next());
     let append = MessageCommand::Append {

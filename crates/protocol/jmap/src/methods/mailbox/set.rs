@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use logins::ChangeContext;
 use mailstore::annotation::Annotate;
 use mailstore::command::{Command, MailboxCommand};
-use mailstore::emails::{CountedMailbox, SORT_ORDER_ENTRY};
+use mailstore::emails::{CountedMailbox, SORT_ORDER_ENTRY, Snapshot};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::{MailboxName, SEPARATOR, normal_form};
 use mailstore::policy::{Condition, Guard};
+use mailstore::rights::Rights;
 use mailstore::{MailboxId, ModSeq, Reply};
 use serde_json::{Value, json};
 
@@ -71,7 +72,11 @@ pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Argument
         let outcome = without_conflict!(editor.destroy(&id, removes_emails).await);
         editor.response.record_destruction(id, outcome)?;
     }
-    let now = editor.call.user.snapshot(Default::default()).await?;
+    let now = match editor.call.user.mailboxes().await {
+        // The user has destroyed the last mailbox that was shared with them.
+        Err(error) if error.is_no_account() && editor.call.user.is_guest() => Snapshot::default(),
+        now => now?.0,
+    };
     Ok(editor
         .response
         .finish_at(editor.call, ids::state(now.states.mailbox), now.modseq))
@@ -136,10 +141,10 @@ impl Editor<'_, '_> {
     }
 
     async fn read(&mut self) -> Result<(Tree, ModSeq), MethodError> {
-        let snapshot = self.call.user.mailboxes().await?;
+        let (tree, snapshot) = Tree::read(self.call.user).await?;
         self.response
             .observe(self.call, ids::state(snapshot.states.mailbox))?;
-        Ok((Tree::of(snapshot.mailboxes), snapshot.modseq))
+        Ok((tree, snapshot.modseq))
     }
 
     async fn submit(
@@ -158,6 +163,32 @@ impl Editor<'_, '_> {
                 },
             )
             .await
+    }
+
+    /// Subscriptions are in the user's own account, also those to the mailboxes of another.
+    async fn subscribe(
+        &mut self,
+        tree: &Tree,
+        name: MailboxName,
+        subscribed: bool,
+        guard: Guard,
+    ) -> Result<(), Failure> {
+        let Some(visit) = &tree.1 else {
+            return self
+                .submit(MailboxCommand::Subscribe { name, subscribed }, guard, None)
+                .await
+                .map(drop);
+        };
+        let command = &Command::Mailbox(MailboxCommand::Subscribe {
+            name: visit.subscription(&name)?,
+            subscribed,
+        });
+        let (home, request) = (self.call.user.at_home(), self.call.next_request());
+        let mail = &home.service.parts.mail;
+        let submitted = home.call("submit", |caller| async move {
+            mail.submit(&caller, request, command.clone()).await
+        });
+        self.call.changing(submitted).await.map(drop)
     }
 
     /// Checks the settable properties of a record, which describes a new mailbox or this one.
@@ -304,7 +335,8 @@ impl Editor<'_, '_> {
         Ok(differences(&actual, &requested))
     }
 
-    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so below feature level 13 they have to follow.
+    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so below feature level 13 they have to follow,
+    /// and so do those of another user.
     async fn rename(&mut self, id: &str, patch: &Object) -> Result<(MailboxId, Wanted, Value), Failure> {
         let (tree, modseq) = self.read().await?;
         let current = tree.find(id).ok_or_else(SetError::not_found)?;
@@ -315,7 +347,7 @@ impl Editor<'_, '_> {
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
             self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id))
                 .await?;
-            if self.call.user.has_atomic_edits() {
+            if self.call.user.has_atomic_edits() && tree.1.is_none() {
                 return Ok((current.id, wanted, requested));
             }
             let moved = tree
@@ -330,12 +362,7 @@ impl Editor<'_, '_> {
                     .rebased(&current.name, &wanted.name)
                     .unwrap_or_else(|| wanted.name.clone());
                 for (name, subscribed) in [(old.clone(), false), (new, true)] {
-                    self.submit(
-                        MailboxCommand::Subscribe { name, subscribed },
-                        Guard::default(),
-                        None,
-                    )
-                    .await?;
+                    self.subscribe(&tree, name, subscribed, Guard::default()).await?;
                 }
             }
         }
@@ -372,17 +399,16 @@ impl Editor<'_, '_> {
                     search: None,
                 })
             }
-            "sortOrder" if wanted.sort_order != current.sort_order => {
+            "sortOrder" if wanted.sort_order != current.sort_order && tree.1.is_none() => {
                 let order = (wanted.sort_order > 0).then(|| wanted.sort_order.to_string());
                 return self
                     .call
                     .annotate(Some(name), (SORT_ORDER_ENTRY, order), guard)
                     .await;
             }
-            "isSubscribed" if wanted.is_subscribed != current.is_subscribed => MailboxCommand::Subscribe {
-                name,
-                subscribed: wanted.is_subscribed,
-            },
+            "isSubscribed" if wanted.is_subscribed != current.is_subscribed => {
+                return self.subscribe(&tree, name, wanted.is_subscribed, guard).await;
+            }
             _ => return Ok(()),
         };
         self.submit(command, guard, Some(id)).await.map(drop)
@@ -397,11 +423,18 @@ impl Editor<'_, '_> {
         if tree.0.values().any(|other| other.parent == Some(mailbox.id)) {
             return Err(SetError::bare("mailboxHasChild").into());
         }
-        if mailbox.counts.emails > 0 && !removes_emails {
+        let rights = tree.rights(mailbox.id);
+        if !rights.contains(Rights::DELETE_MAILBOX) {
+            return Err(SetError::new("forbidden", "the owner has not allowed this in that mailbox").into());
+        }
+        // Whether an unreadable mailbox is empty must not show.
+        if (mailbox.counts.emails > 0 || !rights.contains(Rights::READ)) && !removes_emails {
             return Err(SetError::bare("mailboxHasEmail").into());
         }
         let name = mailbox.name.clone();
-        let mut conditions = vec![named(mailbox), Condition::Childless(name.clone())];
+        let mut conditions = vec![named(mailbox)];
+        // Neither must hidden children, which stay as in IMAP.
+        conditions.extend(tree.1.is_none().then(|| Condition::Childless(name.clone())));
         if !removes_emails {
             conditions.push(Condition::Empty(mailbox.id));
         }
@@ -413,15 +446,7 @@ impl Editor<'_, '_> {
         )
         .await?;
         if mailbox.is_subscribed {
-            self.submit(
-                MailboxCommand::Subscribe {
-                    name,
-                    subscribed: false,
-                },
-                Guard::default(),
-                None,
-            )
-            .await?;
+            self.subscribe(&tree, name, false, Guard::default()).await?;
         }
         Ok(())
     }

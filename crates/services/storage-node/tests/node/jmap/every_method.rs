@@ -22,7 +22,7 @@ const LOCAL: [&str; 5] = [
 ];
 
 /// Returns arguments that name an ID wherever the method takes one, and twice in a list.
-fn arguments(method: &str, id: &str) -> Value {
+pub(super) fn arguments(method: &str, id: &str) -> Value {
     let twice = json!([id, id]);
     match method {
         "Core/echo" => json!({}),
