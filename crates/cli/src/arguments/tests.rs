@@ -24,6 +24,7 @@ salvage
 recover*
 import
 export
+check-scale
 completions
 account: add list show passwd allow app-password suspend resume rename remove* restore purge* history inventory secure sending-limit proxy freeze cutover rollback
 alias: add list remove

@@ -83,9 +83,9 @@ impl<'a> Stage<'a> {
         let others = OTHERS
             .iter()
             .flat_map(|(domain, users)| users.split(' ').map(move |user| format!("{user}@{domain}")));
-        let others = Vec::from_iter(others.zip(1..));
-        let added = stream::iter(others)
-            .map(|(user, number)| async move { self.add(&user, number * 37 % 120).await.map(drop) });
+        let others = Vec::from_iter(others.zip((1..=120).step_by(5)));
+        let added =
+            stream::iter(others).map(|(user, number)| async move { self.add(&user, number).await.map(drop) });
         added.buffer_unordered(CONCURRENT_ACCOUNTS).try_collect().await
     }
 

@@ -183,7 +183,11 @@ async fn each_role_makes_its_calls_in_its_domain_only() {
     for (role, calls) in ROLES {
         let scoped = admin(role, &[OWN]);
         assert_eq!(allowed(&scoped, OWN).await, names(calls), "{role:?}");
-        assert_eq!(allowed(&scoped, OTHER).await, names(&["domain_list"]), "{role:?}");
+        assert_eq!(
+            allowed(&scoped, OTHER).await,
+            names(&["domain_list reachable_domains"]),
+            "{role:?}"
+        );
     }
 }
 

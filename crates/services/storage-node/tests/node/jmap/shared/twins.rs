@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
+use simulation::Random;
 
 use super::super::text;
 use super::{Events, Office};
@@ -113,7 +112,7 @@ impl Twin {
                 json!({ "filter": { "text": "text" }, "emailIds": ids }),
             ),
         ];
-        calls.extend((1..8).map(|id| {
+        calls.extend((1..13).map(|id| {
             (
                 "Email/query",
                 json!({ "filter": { "inMailbox": format!("F{id}") }, "sort": [{ "property": "subject" }] }),
@@ -145,8 +144,8 @@ impl Twin {
 }
 
 /// Returns the commands of one action of the owner, in one of these mailboxes.
-fn action(random: &mut StdRng, round: u32, is_hidden: bool) -> Vec<String> {
-    let mut pick = |names: &[&'static str]| names[random.random_range(..names.len())];
+fn action(random: &mut Random, round: u32, is_hidden: bool) -> Vec<String> {
+    let mut pick = |names: &[&'static str]| names[random.index(names.len())];
     let (source, word) = if is_hidden {
         (pick(&HIDDEN), "hidden")
     } else {
@@ -158,7 +157,7 @@ fn action(random: &mut StdRng, round: u32, is_hidden: bool) -> Vec<String> {
         round % 3
     );
     let select = format!("SELECT {source}");
-    match random.random_range(0..6) {
+    match random.below(6) {
         0..=2 => vec![format!(
             "APPEND {source} \"01-Jan-2020 10:{round:02}:00 +0000\" {{{}+}}\r\n{message}",
             message.len()
@@ -183,7 +182,7 @@ fn action(random: &mut StdRng, round: u32, is_hidden: bool) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn hidden_activity_changes_no_answer_and_causes_no_event() {
     for seed in 1..=2 {
-        let mut random = StdRng::seed_from_u64(seed);
+        let mut random = Random::new(seed);
         let (mut quiet, mut busy) = (Twin::new(seed).await, Twin::new(seed).await);
         for twin in [&mut quiet, &mut busy] {
             twin.imap(&[
@@ -195,7 +194,7 @@ async fn hidden_activity_changes_no_answer_and_causes_no_event() {
         }
         for round in 0..ROUNDS {
             let visible = action(&mut random, round, false);
-            let target = format!("F{}", random.random_range(1..8));
+            let target = format!("F{}", 1 + random.below(12));
             let edit = json!({ "mailboxIds": { target: true } });
             let expected = {
                 quiet.imap(&visible).await;
