@@ -3272,6 +3272,23 @@ pub struct EditCommand {
     pub trash_allowance: ::core::option::Option<QuotaUsage>,
     #[prost(bool, tag = "11")]
     pub charges_net_size: bool,
+    /// From feature level 15 on: who edits, unless it is the owner.
+    #[prost(message, optional, tag = "12")]
+    pub reader: ::core::option::Option<EmailReader>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailReader {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(message, repeated, tag = "2")]
+    pub mailboxes: ::prost::alloc::vec::Vec<ReaderRights>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReaderRights {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
+    #[prost(uint32, tag = "2")]
+    pub rights: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MailboxMessages {
