@@ -15,6 +15,8 @@ pub struct Jmap {
     credentials: String,
     /// The ID of the user's account.
     pub account: String,
+    /// The IDs of all accounts of the session.
+    pub accounts: Vec<String>,
 }
 
 impl Jmap {
@@ -30,12 +32,15 @@ impl Jmap {
             stream: BufReader::new(stream),
             credentials: BASE64_STANDARD.encode(format!("{user}:{PASSWORD}")),
             account: String::new(),
+            accounts: Vec::new(),
         };
         let session = client.request("GET /.well-known/jmap", "")?;
         let account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"].as_str();
         client.account = account
             .ok_or_else(|| io::Error::other(session.to_string()))?
             .to_owned();
+        let accounts = session["accounts"].as_object().into_iter().flatten();
+        client.accounts = accounts.map(|(id, _)| id.clone()).collect();
         Ok(client)
     }
 

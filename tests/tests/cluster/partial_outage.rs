@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 use std::thread;
 
 use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::jmap::Jmap;
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
 use cluster_tests::{Imap, Program, Server, wait};
 use mailstore::domain::DomainName;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::slots::move_to_group;
 
@@ -63,7 +64,7 @@ impl Api<'_> {
 }
 
 /// Groups 2 and 3 have two of their voters on the last two nodes.
-fn start(api: SocketAddr) -> Cluster {
+fn start(api: SocketAddr, jmap: SocketAddr) -> Cluster {
     let plan = Plan {
         nodes: 4,
         ..Plan::default()
@@ -72,6 +73,7 @@ fn start(api: SocketAddr) -> Cluster {
         let options = options.set("storage", "groups", "4");
         match party {
             Party::Node(0) => options.set("listen", "api", &format!("[\"{api}\"]")),
+            Party::Proxy(0) => options.set("jmap", "http", &format!("[\"{jmap}\"]")),
             _ => options,
         }
     });
@@ -106,8 +108,9 @@ fn check_imap(reader: &mut Imap) {
 
 #[test]
 fn every_answer_is_whole_marked_or_a_temporary_failure() {
-    let address = free_address();
-    let mut cluster = start(address);
+    let (address, jmap) = (free_address(), free_address());
+    let mut cluster = start(address, jmap);
+    let owner = Jmap::connect(jmap, &named(OWNER)).expect("a session").account;
     let token = cluster.nodes[0].admin_ok(&["token", "add", "desk", "--role", "site-admin"]);
     let id = cluster.nodes[0].admin_json(&["account", "show", &named(READER)])["id"].take();
     let [mut reader, mut selecting] = [(); 2].map(|()| Imap::login_as(cluster.access(), &named(READER)));
@@ -152,6 +155,7 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
             named(READER)
         );
         scope.spawn(|| check_imap(&mut reader));
+        scope.spawn(|| check_jmap(jmap, &owner));
         for (path, key, expected) in [
             ("domains?", "name", "%"),
             ("domains/%/accounts?order=address&", "address", READER),
@@ -170,16 +174,7 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
             );
         }
     });
-    let site = api.get("site");
-    assert_eq!(
-        site["cluster"]["findings"][0]["text"],
-        "node-1 and node-2 reach no majority of the storage nodes: ask another node"
-    );
-    assert!(
-        (45..55).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")),
-        "{site}"
-    );
-
+    check_site(api);
     check_scale_hook(&mut cluster);
 }
 
@@ -209,4 +204,30 @@ fn check_scale_hook(cluster: &mut Cluster) {
         unchecked.status.success() && unchecked.errors.contains("not checked"),
         "{unchecked}"
     );
+}
+
+fn check_site(api: &Api<'_>) {
+    let site = api.get("site");
+    assert_eq!(
+        site["cluster"]["findings"][0]["text"],
+        "node-1 and node-2 reach no majority of the storage nodes: ask another node"
+    );
+    assert!(
+        (70..80).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")),
+        "{site}"
+    );
+}
+
+/// The reader's own account works, and the owner's is listed and unavailable.
+fn check_jmap(address: SocketAddr, owner: &str) {
+    let mut reader = Jmap::connect(address, &named(READER)).expect("a session");
+    assert!(
+        reader.accounts.iter().any(|account| account == owner),
+        "{:?}",
+        reader.accounts
+    );
+    reader.mailbox("inbox").expect("an answer");
+    owner.clone_into(&mut reader.account);
+    let shared = reader.call("Mailbox/get", json!({}));
+    assert!(format!("{shared:?}").contains("serverUnavailable"), "{shared:?}");
 }

@@ -5,13 +5,14 @@ mod twins;
 
 use std::time::Duration;
 
+use mailstore::GroupId;
 use mailstore::ports::Administration;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, DuplexStream, Lines};
 use tokio::time::{Instant, timeout};
 
 use super::every_method::arguments;
-use super::{User, text};
+use super::{Site, User, text};
 use crate::sharing_fixture::{ADA, ImapClient, PROXY, PUBLIC, TwoUsers, adas};
 use crate::slots_fixture::until;
 use crate::support::{PASSWORD, by_address};
@@ -60,7 +61,7 @@ impl Office {
 
     async fn mailbox(&mut self, name: &str) -> Value {
         let all = self.call("Mailbox/get", json!({})).await;
-        let list = all["list"].as_array().unwrap_or_else(|| panic!("{all}"));
+        let list = all["list"].as_array().expect("mailboxes");
         list.iter()
             .find(|mailbox| mailbox["name"] == name)
             .cloned()
@@ -71,11 +72,19 @@ impl Office {
         let found = self
             .call("Email/query", json!({ "sort": [{ "property": "subject" }] }))
             .await;
-        serde_json::from_value(found["ids"].clone()).unwrap_or_else(|_| panic!("{found}"))
+        serde_json::from_value(found["ids"].clone()).expect("IDs")
     }
 
     async fn events(&mut self) -> Events {
-        let stream = self.bob.0.open("GET /jmap/events?types=*", b"").await;
+        Events::of(&mut self.bob).await
+    }
+}
+
+struct Events(Lines<BufReader<DuplexStream>>);
+
+impl Events {
+    async fn of(user: &mut User) -> Self {
+        let stream = user.0.open("GET /jmap/events?types=*", b"").await;
         let mut lines = BufReader::new(stream.expect("a connection")).lines();
         while !lines
             .next_line()
@@ -84,13 +93,9 @@ impl Office {
             .expect("open")
             .starts_with("id:")
         {}
-        Events(lines)
+        Self(lines)
     }
-}
 
-struct Events(Lines<BufReader<DuplexStream>>);
-
-impl Events {
     /// Returns the changed states of the events that arrive in two seconds.
     async fn arrived(&mut self) -> Vec<Value> {
         let (mut events, until) = (Vec::new(), Instant::now() + Duration::from_secs(2));
@@ -113,7 +118,14 @@ async fn every_method_serves_a_shared_account_or_refuses_it_and_finds_no_other()
             office.users.grant("Work", "lr").await;
         }
         for method in simulation::jmap_methods() {
-            let mut given = arguments(method, "S0000000000000001");
+            let mut given = arguments(
+                method,
+                if method.ends_with("hanges") {
+                    "S0000000000000001"
+                } else {
+                    "M000000000000000000000001"
+                },
+            );
             if method.ends_with("/copy") {
                 given["fromAccountId"] = office.bobs.as_str().into();
             }
@@ -184,6 +196,10 @@ async fn assistant_files_copies_and_subscribes() {
             .contains(&adas("Done"))
     );
 
+    copy_out_and_back(&mut office, id, done).await;
+}
+
+async fn copy_out_and_back(office: &mut Office, id: String, done: String) {
     let inbox = office.bob.mailbox("INBOX").await;
     let moving = json!({
         "fromAccountId": office.adas, "create": { "c": { "id": id, "mailboxIds": { inbox: true } } }, "onSuccessDestroyOriginal": true,
@@ -270,24 +286,11 @@ async fn session_lists_owners_and_outlives_what_happens_to_them() {
         json!([renamed])
     );
 
-    let state = office.call("Email/get", json!({ "ids": [] })).await["state"].take();
-    for node in office.users.world.names().to_vec() {
-        office.users.world.kill(&node).await;
-        office.users.world.boot(&node).await.expect("it boots");
-    }
-    let unchanged = until("a leader", async || {
-        Some(office.call("Email/changes", json!({ "sinceState": state })).await)
-            .filter(|answer| answer["type"].is_null())
-    });
-    assert_eq!(
-        unchanged.await["newState"],
-        state,
-        "all leaders have the same states"
-    );
-
-    let mut events = office.events().await;
-    let mut ada = ImapClient::log_in(&office.users.world, ADA).await;
-    ada.ok(&format!("DELETEACL Job {}", office.users.user)).await;
+    office
+        .users
+        .ada
+        .ok(&format!("DELETEACL Job {}", office.users.user))
+        .await;
     assert!(
         events.arrived().await[0][&office.adas]["Mailbox"].is_string(),
         "a revocation is pushed"
@@ -309,4 +312,50 @@ async fn session_lists_owners_and_outlives_what_happens_to_them() {
         .await
         .expect("in time");
     assert!(own[0][&office.bobs]["Email"].is_string(), "the login goes on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_keeps_its_states_and_events_through_a_move_and_new_leaders() {
+    let mut site = Site::new(3).await;
+    site.world.add_account(ADA, PASSWORD).await.expect("an account");
+    site.imap.ok(&format!("SETACL Junk {ADA} lr")).await;
+    site.append("Junk", "", "Subject: old\r\n\r\n").await;
+    let (owner, mut reader) = (
+        site.user.0.account().await.expect("a session"),
+        User::named(&site.world, ADA, PASSWORD),
+    );
+    let state = reader
+        .ok("Email/get", json!({ "accountId": owner, "ids": [] }))
+        .await["state"]
+        .take();
+    until("the notice", async || {
+        reader.request("GET /jmap/session", "").await.json()["accounts"]
+            .get(&owner)
+            .map(drop)
+    })
+    .await;
+    let mut events = Events::of(&mut reader).await;
+    site.move_to(GroupId(3 - site.group().await.0)).await;
+    for node in site.world.names().to_vec() {
+        site.world.kill(&node).await;
+        let changes = reader
+            .ok(
+                "Email/changes",
+                json!({ "accountId": owner, "sinceState": state }),
+            )
+            .await;
+        assert_eq!(changes["newState"], state);
+        site.world.boot(&node).await.expect("it boots");
+        assert!(events.arrived().await.iter().all(|event| event[&owner].is_null()));
+    }
+    site.append("Junk", "", "Subject: new\r\n\r\n").await;
+    until("an event", async || {
+        events
+            .arrived()
+            .await
+            .iter()
+            .find(|event| event[&owner]["Email"].is_string())
+            .map(drop)
+    })
+    .await;
 }
