@@ -115,6 +115,8 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
     let id = cluster.nodes[0].admin_json(&["account", "show", &named(READER)])["id"].take();
     let [mut reader, mut selecting] = [(); 2].map(|()| Imap::login_as(cluster.access(), &named(READER)));
     reader.ok(named(&format!("SUBSCRIBE \"{SHARED}\"")));
+    // The proxy keeps this login. A new one would need the group of the reader's address too.
+    Jmap::connect(jmap, &named(READER)).expect("a session");
     cluster.nodes[2..].iter_mut().for_each(Server::kill);
 
     let node = &cluster.nodes[0];

@@ -120,10 +120,10 @@ async fn every_method_serves_a_shared_account_or_refuses_it_and_finds_no_other()
         for method in simulation::jmap_methods() {
             let mut given = arguments(
                 method,
-                if method.ends_with("hanges") {
-                    "S0000000000000001"
-                } else {
-                    "M000000000000000000000001"
+                match method {
+                    "Email/parse" => "B000000000000000000000001",
+                    _ if method.ends_with("hanges") => "S0000000000000001",
+                    _ => "M000000000000000000000001",
                 },
             );
             if method.ends_with("/copy") {
