@@ -37,7 +37,7 @@ def test_owner_empties_trash_and_nothing_else(visitor: Visitor, server: Server, 
     for selection in ({"mailbox": "INBOX", "subfolders": True}, {"subject": "large"}):
         assert server.with_ticket(visitor.ticket(), "POST", "/me/mail/remove", selection).status_code == 403
     visitor.task("Get back deleted mail")
-    visitor.press("Restore all")
+    visitor.press("Restore these")
     visitor.answer("Restore")
     assert server.messages(anna) == 4
 
@@ -55,7 +55,9 @@ def test_name_is_found_among_many_domains(visitor: Visitor, server: Server, doma
         server.call("DELETE", f"/domains/{name}")
 
 
-def test_campaign_is_removed_from_all_domains_and_returns(visitor: Visitor, server: Server, anna: str, domain: str) -> None:
+def test_campaign_is_removed_from_all_domains_and_returns(
+    visitor: Visitor, server: Server, anna: str, domain: str
+) -> None:
     """Case 319."""
     victims = [anna, server.add_account(f"bob@other.{domain}")]
     for number, victim in enumerate(victims):
@@ -93,7 +95,9 @@ def test_new_domain_has_limits_and_a_revocation_says_what_ends(visitor: Visitor,
     assert (added["default_quota"]["storage_bytes"], added["accounts_max"]) == (2 << 30, 5)
     secret = server.token("a-reseller", "site-admin")
     for name in ("one", "two"):
-        secret = server.request(secret, "POST", "/tokens", {"name": name, "role": "site-admin"}).json()["secret"]
+        secret = server.request(secret, "POST", "/tokens", {"name": name, "role": "site-admin", "domains": []}).json()[
+            "secret"
+        ]
     visitor.open("/tokens")
     visitor.press("Revoke a-reseller")
     expect(visitor.dialog).to_contain_text("2 other tokens")
@@ -107,12 +111,3 @@ def test_demo_ends_with_a_link_to_its_story(visitor: Visitor, server: Server) ->
         expect(visitor.main).not_to_contain_text(trivia)
     with visitor.page.expect_request("**/v1/site"):
         visitor.page.clock.fast_forward(30_000)
-
-
-def test_page_for_users_has_no_tab_for_staff(visitor: Visitor) -> None:
-    visitor.open("/me")
-    visitor.sees("Staff")
-    visitor.page.route("**/v1/openapi.json", lambda route: route.fulfill(status=404))
-    visitor.open("/me")
-    visitor.sees("Email address")
-    expect(visitor.main).not_to_contain_text("Staff")

@@ -77,7 +77,10 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     server.deliver(addresses[0])
     earlier = len(admin.requests)
     admin.press("Refresh")
-    assert [url.split(domain)[1] for url in admin.requests[earlier:]] == ["", "/accounts?order=address&limit=50"]
+    assert [url.split(domain)[1] for url in admin.requests[earlier:]] == [
+        "",
+        "/accounts?order=address&partial=true&limit=50",
+    ]
     first = admin.main.locator("td").first.inner_text()
     admin.page.get_by_role("link", name="Next page").click()
     expect(admin.main).not_to_contain_text(first)

@@ -94,7 +94,9 @@ def test_earlier_sign_on_of_staff_issues_no_token(visitor: Visitor, server: Serv
     visitor.open("/tokens")
     sign_on(visitor, f"early-{domain}")
     visitor.sees("Issue token")
-    refusal = server.with_ticket(visitor.ticket(), "POST", "/tokens", {"name": "spare", "role": "site-admin"})
+    refusal = server.with_ticket(
+        visitor.ticket(), "POST", "/tokens", {"name": "spare", "role": "site-admin", "domains": []}
+    )
     assert (refusal.status_code, refusal.json()["code"]) == (403, "login_too_old")
 
 
@@ -149,7 +151,7 @@ def test_response_to_another_login_is_refused(visitor: Visitor, anna: str, name:
     visitor.open("/me")
     sign_on(visitor, anna)
     visitor.sees("Single sign-on failed")
-    assert not any("/v1/" in url for url in visitor.requests)
+    assert not any("/v1/" in url and not url.endswith("openapi.json") for url in visitor.requests)
 
 
 def test_token_of_a_mail_client_opens_nothing(visitor: Visitor, server: Server, domain: str, anna: str) -> None:

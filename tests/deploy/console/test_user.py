@@ -58,6 +58,9 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     server.lose_message(anna)
     ben = server.add_account(f"ben@{domain}")
     visitor.origin = f"https://{proxy}"
+    visitor.open("/me")
+    visitor.sees("Email address")
+    expect(visitor.main).not_to_contain_text("Staff")
     visitor.log_in_user(anna)
     visitor.task("Change my password")
     new = "zwölf Boxkämpfer jagen"
@@ -96,8 +99,8 @@ def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, 
     visitor.task("Get back deleted mail")
     visitor.press("Restore these")
     visitor.answer("Restore")
-    assert server.messages(anna) == 1
-    assert all(re.match(r"/console|/v1/me\b", url.removeprefix(visitor.origin)) for url in visitor.requests)
+    assert server.messages(anna) == 3, "with the notices of the app password and the forward"
+    assert all(re.match(r"/console|/v1/(me|openapi)\b", url.removeprefix(visitor.origin)) for url in visitor.requests)
     visitor.press("Log out")
     expect(visitor.page.locator("body")).not_to_contain_text(anna)
 

@@ -9,7 +9,7 @@ use mailstore::GroupId;
 use mailstore::ports::Administration;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, DuplexStream, Lines};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::every_method::arguments;
 use super::{Site, User, text};
@@ -98,7 +98,7 @@ impl Events {
 
     /// Returns the changed states of the events that arrive in two seconds.
     async fn arrived(&mut self) -> Vec<Value> {
-        let (mut events, until) = (Vec::new(), Instant::now() + Duration::from_secs(2));
+        let (mut events, until) = (Vec::new(), tokio::time::Instant::now() + Duration::from_secs(2));
         while let Ok(line) = tokio::time::timeout_at(until, self.0.next_line()).await {
             if let Some(data) = line.expect("read").expect("open").strip_prefix("data: ") {
                 events.push(serde_json::from_str::<Value>(data).expect("JSON")["changed"].take());
