@@ -90,7 +90,7 @@ def test_account_is_exported_and_erased(visitor: Visitor, server: Server, anna: 
 def test_new_domain_has_limits_and_a_revocation_says_what_ends(visitor: Visitor, server: Server, domain: str) -> None:
     visitor.log_in_staff(server.site_token, "/domains")
     visitor.press("Add domain")
-    visitor.answer("Add", {"Domain": f"new.{domain}", "Quota of new accounts in GiB": "2", "Most accounts": "5"})
+    visitor.answer("Add", {"Domain": f"new.{domain}", "Quota of new accounts in GiB": "2", "Account limit": "5"})
     added = server.call("GET", f"/domains/new.{domain}")
     assert (added["default_quota"]["storage_bytes"], added["accounts_max"]) == (2 << 30, 5)
     secret = server.token("a-reseller", "site-admin")

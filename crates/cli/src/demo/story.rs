@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use accounts::AccountRouter;
 use futures::{StreamExt, TryStreamExt, stream};
-use mailstore::account::QuotaLimits;
+use mailstore::account::{QuotaChange, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::command::{AccountCommand, Command};
@@ -130,12 +130,18 @@ impl<'a> Stage<'a> {
             storage_bytes: Some(bytes),
             ..QuotaLimits::default()
         };
+        // Another limit would take a second command, which would count the tallies again.
+        let change = QuotaChange {
+            keeps_messages: true,
+            keeps_mailboxes: true,
+            ..limits.into()
+        };
         let router = self.admin.clone().attributed_to(Attribution {
             tallies,
             ..Attribution::default()
         });
         router
-            .account_set_limits(&AccountSelector::Id(account), limits.into())
+            .account_set_limits(&AccountSelector::Id(account), change)
             .await
             .map(drop)
     }

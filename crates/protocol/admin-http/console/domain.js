@@ -18,7 +18,7 @@ function addDomain() {
         { type: "number", min: "0.001", step: "any" },
         t`Leave it empty for the site's default.`,
       ),
-      optionalField(t`Most accounts`, "accounts", { type: "number", min: "1" }, t`Leave it empty for no limit.`),
+      optionalField(t`Account limit`, "accounts", { type: "number", min: "1" }, t`Leave it empty for no limit.`),
     ],
     verb: t`Add`,
     action: async ({ name, storage, accounts }) => {

@@ -238,7 +238,7 @@ function findMessage(scope) {
       const [sender, subject, message_id] = [values.sender, values.subject, values.id].map((text) => text?.trim() || undefined);
       const phrase = joined(
         sender ? t`from ${sender}` : null,
-        subject ? t`with ${subject} in its subject` : null,
+        subject ? t`with “${subject}” in its subject` : null,
         message_id ? t`with the Message-ID ${message_id}` : null,
       );
       if (!phrase) throw new Error(t`Enter a sender, a subject or a Message-ID.`);

@@ -3,9 +3,11 @@
 //! No ID shows the storage's name of a stored message, which is the same in every account.
 
 use std::fmt;
+use std::future::ready;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::stream::{self, try_unfold};
+use futures::stream::{self, FuturesUnordered, try_unfold};
 use futures::{StreamExt, TryStreamExt};
 use mail_message::{PartKind, Span, Summary, SummaryRef, TransferDecoder, TransferEncoding};
 use mailstore::emails::{Email, Selection};
@@ -13,12 +15,13 @@ use mailstore::message::EmailId;
 use mailstore::ports::{BoxStream, StoredBlob, store_content};
 use mailstore::query::ContentRange;
 use mailstore::{BlobId, Rejection, StoreError};
-use std::sync::Arc;
+use tokio::time::timeout;
 
 use crate::error::MethodError;
 use crate::ids;
 use crate::login::{Session, User};
 use crate::memory::Reservation;
+use crate::sharing::PATIENCE;
 
 /// The bytes of an upload's ID: the storage's name, its size, its time, and a MAC of those.
 const UPLOAD_FIELDS_BYTES: usize = 32 + 4 + 8;
@@ -181,8 +184,8 @@ impl User {
         memory: &Reservation,
     ) -> Result<Option<Blob>, MethodError> {
         let (opened, rest) = match (name.root, name.parts.split_first()) {
-            (Root::Email(id), Some((part, rest))) => (self.open_email(id, Some(*part)).await?, rest),
-            (Root::Email(id), None) => (self.open_email(id, None).await?, &[][..]),
+            (Root::Email(id), Some((part, rest))) => (self.find_email(id, Some(*part)).await?, rest),
+            (Root::Email(id), None) => (self.find_email(id, None).await?, &[][..]),
             (Root::Script(_), _) if self.is_guest() => return Ok(None),
             (Root::Script(version), _) => (self.open_script(version).await?, &name.parts[..]),
             (Root::Upload(id), _) => (self.at_home().open_upload(&id).await?, &name.parts[..]),
@@ -219,6 +222,20 @@ impl User {
             Err(error) if error == MethodError::REMOVED => read().await,
             outcome => outcome,
         }
+    }
+
+    /// The user's own account also has the blobs of the Emails that are shared with them. Bulwark asks for them there, also for a forward.
+    async fn find_email(&self, id: EmailId, part: Option<usize>) -> Result<Option<Blob>, MethodError> {
+        let own = self.open_email(id, part).await?;
+        if own.is_some() || self.is_guest() {
+            return Ok(own);
+        }
+        let owners = Box::pin(self.owners()).await?;
+        let asked = owners.iter().map(|owner| async move {
+            let guest = self.in_account(owner.account);
+            timeout(PATIENCE, guest.open_email(id, part)).await.ok()?.ok()?
+        });
+        Ok(FuturesUnordered::from_iter(asked).filter_map(ready).next().await)
     }
 
     /// A draft that has just been destroyed still has its parts, which a client may attach to its successor.

@@ -43,14 +43,29 @@ pub(crate) fn parse_thread(text: &str) -> Option<ThreadId> {
     parse_hex("T", text).map(ThreadId)
 }
 
-pub(crate) fn parse_mailbox(text: &str) -> Option<MailboxId> {
-    let id = MailboxId(text.strip_prefix('F')?.parse().ok()?);
-    (id.object_id() == text).then_some(id)
+/// The IDs of an account's mailboxes. Those of a shared account name it, so that the ID of a user's own mailbox finds none there.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct MailboxIds {
+    pub(crate) shared_by: Option<AccountId>,
 }
 
-pub(crate) fn object(of: ObjectType, id: ObjectId) -> String {
+impl MailboxIds {
+    pub(crate) fn text(self, id: MailboxId) -> String {
+        match self.shared_by {
+            Some(owner) => format!("{}-{owner}", id.object_id()),
+            None => id.object_id(),
+        }
+    }
+
+    pub(crate) fn parse(self, text: &str) -> Option<MailboxId> {
+        let id = MailboxId(text.strip_prefix('F')?.split('-').next()?.parse().ok()?);
+        (self.text(id) == text).then_some(id)
+    }
+}
+
+pub(crate) fn object(of: ObjectType, id: ObjectId, mailboxes: MailboxIds) -> String {
     match of {
-        ObjectType::Mailbox => id.mailbox().object_id(),
+        ObjectType::Mailbox => mailboxes.text(id.mailbox()),
         ObjectType::Thread => thread(ThreadId(id.0)),
         ObjectType::Email => email(EmailId(id.0)),
     }

@@ -20,6 +20,7 @@ use serde_json::{Map, Value, json};
 
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::{MethodError, SetError};
+use crate::ids::MailboxIds;
 use crate::session::{CORE, MAIL, QUOTA, SIEVE, SUBMISSION, VACATION};
 pub(crate) use email::SORTS as EMAIL_SORTS;
 pub(crate) use script::capability as sieve_capability;
@@ -133,7 +134,7 @@ pub(crate) fn check_arguments(arguments: &Arguments) {
     drop(
         arguments
             .get("filter")
-            .map(|filter| email::parse_filter(filter, &str::to_owned)),
+            .map(|filter| email::parse_filter(filter, &|id| MailboxIds::default().parse(id))),
     );
 }
 

@@ -15,7 +15,7 @@ use mailstore::{AccountId, MailboxId, StoreError};
 use tokio::time::timeout;
 
 use crate::error::MethodError;
-use crate::ids;
+use crate::ids::{self, MailboxIds};
 use crate::login::User;
 use crate::server::StorageSupport;
 
@@ -97,6 +97,11 @@ impl User {
     pub(crate) fn named_account(&self, id: &str) -> Option<Self> {
         let user = self.in_account(ids::parse_account(id)?);
         (!user.is_guest() || self.has_shared_accounts()).then_some(user)
+    }
+
+    pub(crate) fn mailbox_ids(&self) -> MailboxIds {
+        let shared_by = self.is_guest().then_some(self.owner);
+        MailboxIds { shared_by }
     }
 
     /// Fails with `accountNotFound` unless the account is the user's own, or shares something with them.

@@ -18,7 +18,7 @@ use super::standard::{
 };
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
-use crate::ids;
+use crate::ids::{self, MailboxIds};
 use crate::limits::{CONFLICTS_MAX, MAILBOX_FILTER_BYTES_MAX};
 use crate::login::User;
 use crate::sharing::Visit;
@@ -40,7 +40,11 @@ const PROPERTIES: [&str; 11] = [
 ];
 
 /// The mailboxes of an account, and the user's rights if it is not their own.
-pub(super) struct Tree(pub(super) BTreeMap<MailboxId, CountedMailbox>, Option<Visit>);
+pub(super) struct Tree(
+    pub(super) BTreeMap<MailboxId, CountedMailbox>,
+    Option<Visit>,
+    MailboxIds,
+);
 
 impl Tree {
     /// Returns the tree of the user's own account.
@@ -51,14 +55,15 @@ impl Tree {
                 .map(|mailbox| (mailbox.id, mailbox))
                 .collect(),
             None,
+            MailboxIds::default(),
         )
     }
 
     /// Returns the tree, with the rest of the snapshot that it is of.
     pub(super) async fn read(user: &User) -> Result<(Self, Snapshot), MethodError> {
         let (mut snapshot, visit) = user.mailboxes().await?;
-        let Self(mailboxes, _) = Self::of(std::mem::take(&mut snapshot.mailboxes));
-        Ok((Self(mailboxes, visit), snapshot))
+        let Self(mailboxes, ..) = Self::of(std::mem::take(&mut snapshot.mailboxes));
+        Ok((Self(mailboxes, visit, user.mailbox_ids()), snapshot))
     }
 
     fn rights(&self, mailbox: MailboxId) -> Rights {
@@ -68,7 +73,11 @@ impl Tree {
     }
 
     pub(super) fn find(&self, id: &str) -> Option<&CountedMailbox> {
-        self.0.get(&ids::parse_mailbox(id)?)
+        self.0.get(&self.2.parse(id)?)
+    }
+
+    fn id(&self, mailbox: MailboxId) -> String {
+        self.2.text(mailbox)
     }
 
     fn parent(&self, mailbox: &CountedMailbox) -> Option<&CountedMailbox> {
@@ -96,9 +105,9 @@ impl Tree {
         let (counts, has) = (mailbox.counts, |needed| self.rights(mailbox.id).contains(needed));
         let is_movable = !mailbox.name.is_inbox() && has(Rights::DELETE_MAILBOX);
         json!({
-            "id": mailbox.id.object_id(),
+            "id": self.id(mailbox.id),
             "name": self.own_name(mailbox),
-            "parentId": mailbox.parent.map(MailboxId::object_id),
+            "parentId": mailbox.parent.map(|id| self.id(id)),
             "role": role(mailbox),
             "sortOrder": mailbox.sort_order,
             "totalEmails": counts.emails,
@@ -127,7 +136,7 @@ impl Tree {
                     operand::<Option<String>>(property, value)?
                         .as_deref()
                         .map(|id| call.id(id))
-                        == mailbox.parent.map(MailboxId::object_id).as_deref()
+                        == mailbox.parent.map(|id| self.id(id)).as_deref()
                 }
                 "name" => self
                     .own_name(mailbox)
@@ -258,7 +267,7 @@ pub(super) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> Meth
     request.page(
         call,
         &ids::state(snapshot.states.mailbox),
-        found.into_iter().map(MailboxId::object_id).collect(),
+        found.into_iter().map(|id| tree.id(id)).collect(),
     )
 }
 
@@ -302,8 +311,8 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         let added = (0..)
             .zip(&found)
             .filter(|(_, id)| removed.contains(id) || created.contains(id));
-        let added = added.map(|(index, id)| (index, id.object_id())).collect();
-        let removed = removed.into_iter().map(MailboxId::object_id).collect();
+        let added = added.map(|(index, id)| (index, tree.id(*id))).collect();
+        let removed = removed.into_iter().map(|id| tree.id(id)).collect();
         return kept(
             call,
             request.respond((&ids::state(changes.state), found.len() as u64), removed, added)?,

@@ -217,8 +217,12 @@ pub(super) async fn changes(
 ) -> Result<(Value, bool), MethodError> {
     let request: Changes = call.parse(arguments)?;
     let found = logged_changes(call, of, &request.since_state, request.objects_max() as u64).await?;
-    let lists = [found.created, found.updated, found.destroyed]
-        .map(|list| list.into_iter().map(|id| ids::object(of, id)).collect());
+    let mailboxes = call.user.mailbox_ids();
+    let lists = [found.created, found.updated, found.destroyed].map(|list| {
+        list.into_iter()
+            .map(|id| ids::object(of, id, mailboxes))
+            .collect()
+    });
     Ok((
         kept(
             call,

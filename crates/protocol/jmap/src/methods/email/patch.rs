@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use crate::call::Call;
 use crate::error::SetError;
-use crate::ids;
 use crate::methods::standard::Object;
 use crate::references::unescape;
 
@@ -32,7 +31,7 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
         let parsed = match property {
             // Nothing is in a mailbox that does not exist.
             "mailboxIds" => extend_patch(&mut mailboxes, given, |id| {
-                Some(ids::parse_mailbox(call.id(id)).unwrap_or(MailboxId(0)))
+                Some(call.user.mailbox_ids().parse(call.id(id)).unwrap_or(MailboxId(0)))
             }),
             "keywords" => extend_patch(&mut keywords, given, super::keyword),
             _ => (path == "id" && value == id).then_some(()),

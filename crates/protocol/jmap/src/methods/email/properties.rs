@@ -83,6 +83,7 @@ pub(super) struct Described<'a> {
     pub(super) blob: BlobName,
     /// `None` if it is only parsed.
     pub(super) email: Option<&'a Email>,
+    pub(super) mailbox_ids: ids::MailboxIds,
     pub(super) summary: Option<(SummaryRef<'a>, BodyPart)>,
     pub(super) part_sizes: &'a [u32],
     /// The ranges that have been read, by their start and end.
@@ -364,9 +365,11 @@ impl Described<'_> {
             ("blobId", _, _) => self.blob.to_string().into(),
             ("id", Some(email), _) => ids::email(email.id).into(),
             ("threadId", Some(email), _) => ids::thread(email.thread).into(),
-            ("mailboxIds", Some(email), _) => {
-                set(email.mailboxes().into_iter().map(|id| id.object_id()).collect())
-            }
+            ("mailboxIds", Some(email), _) => set(email
+                .mailboxes()
+                .into_iter()
+                .map(|id| self.mailbox_ids.text(id))
+                .collect()),
             ("keywords", Some(email), _) => set(email.keywords().into_iter().map(str::to_owned).collect()),
             ("receivedAt", Some(email), _) => dates::utc(email.received).into(),
             ("size", Some(email), _) => email.size.into(),

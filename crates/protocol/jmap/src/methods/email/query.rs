@@ -139,16 +139,16 @@ fn parse_query(
         })
     });
     Ok(EmailQuery {
-        filter: parse_filter(filter, &|id| call.id(id).to_owned())?,
+        filter: parse_filter(filter, &|id| call.user.mailbox_ids().parse(call.id(id)))?,
         sort: sort.collect::<Result<_, MethodError>>()?,
         collapses_threads,
     })
 }
 
-/// Parses a filter, given a function that resolves creation IDs.
+/// Parses a filter, given a function that resolves the IDs of mailboxes.
 pub(in crate::methods) fn parse_filter(
     filter: &Value,
-    resolve: &dyn Fn(&str) -> String,
+    resolve: &dyn Fn(&str) -> Option<MailboxId>,
 ) -> Result<Filter, MethodError> {
     build_filter(filter, &mut Builder { resolve, searches: 0 })
 }
@@ -160,13 +160,13 @@ fn keyword_test(text: &str, scope: KeywordScope) -> Result<KeywordTest, MethodEr
 }
 
 struct Builder<'a> {
-    resolve: &'a dyn Fn(&str) -> String,
+    resolve: &'a dyn Fn(&str) -> Option<MailboxId>,
     searches: usize,
 }
 
 impl Builder<'_> {
     fn mailbox(&self, id: &str) -> MailboxId {
-        ids::parse_mailbox(&(self.resolve)(id)).unwrap_or(NO_MAILBOX)
+        (self.resolve)(id).unwrap_or(NO_MAILBOX)
     }
 
     /// Returns the condition that each word and quoted phrase of a text is found.

@@ -15,7 +15,7 @@ use super::properties::{Described, Wanted, decode_text};
 use crate::blobs::{BlobName, without_bom};
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
-use crate::ids;
+use crate::ids::{self, MailboxIds};
 use crate::limits::{HEADER_READ_BYTES_MAX, HEADERS_READ_BYTES_MAX};
 use crate::login::User;
 use crate::memory::Reservation;
@@ -56,7 +56,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
         // With the oldest state, the client learns of whatever has changed since, between the reads.
         state.get_or_insert(snapshot.states.email);
         for email in &snapshot.emails {
-            let mut message = describe(email, wanted.needs_summary())?;
+            let mut message = describe(email, wanted.needs_summary(), call.user.mailbox_ids())?;
             if let Some((summary, root)) = &message.summary {
                 message.content =
                     read_spans(call.user, email, &wanted.spans(summary, root), &call.memory).await?;
@@ -75,7 +75,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
     ]))
 }
 
-fn describe(email: &Email, has_summary: bool) -> Result<Described<'_>, MethodError> {
+fn describe(email: &Email, has_summary: bool, mailbox_ids: MailboxIds) -> Result<Described<'_>, MethodError> {
     let summary = has_summary.then(|| {
         let parsed = SummaryRef::parse(&email.summary)
             .ok()
@@ -86,6 +86,7 @@ fn describe(email: &Email, has_summary: bool) -> Result<Described<'_>, MethodErr
     Ok(Described {
         blob: BlobName::of_email(email.id),
         email: Some(email),
+        mailbox_ids,
         summary: summary.transpose()?,
         part_sizes: &email.part_sizes,
         content: BTreeMap::new(),
@@ -151,7 +152,7 @@ impl Source {
         mut bytes_max: u32,
         memory: &Reservation,
     ) -> Result<Self, MethodError> {
-        let mut message = describe(email, true)?;
+        let mut message = describe(email, true, MailboxIds::default())?;
         let Some((summary, root)) = message.summary.take() else {
             return Err(MethodError::unavailable(
                 "the summary of a message cannot be read",
@@ -228,6 +229,7 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
         let message = Described {
             blob,
             email: None,
+            mailbox_ids: MailboxIds::default(),
             part_sizes: &if wanted.needs_part_sizes() {
                 part_sizes(&summary, &content)
             } else {

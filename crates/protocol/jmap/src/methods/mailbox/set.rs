@@ -277,7 +277,7 @@ impl Editor<'_, '_> {
         if let Some(other) = tree.0.values().find(|other| other.name == *name) {
             return Err(
                 SetError::new("alreadyExists", "its parent has a mailbox of this name")
-                    .with("existingId", other.id.object_id().into()),
+                    .with("existingId", tree.id(other.id).into()),
             );
         }
         match self

@@ -68,6 +68,10 @@ impl Office {
             .unwrap_or_default()
     }
 
+    fn mailbox_id(&self, number: u64) -> String {
+        format!("F{number}-{}", &self.adas[1..])
+    }
+
     async fn emails(&mut self) -> Vec<String> {
         let found = self
             .call("Email/query", json!({ "sort": [{ "property": "subject" }] }))
@@ -197,6 +201,48 @@ async fn assistant_files_copies_and_subscribes() {
     );
 
     copy_out_and_back(&mut office, id, done).await;
+}
+
+/// Bulwark names the reader's account for a shared blob, and the owner's for a move to one of the reader's mailboxes.
+#[tokio::test(start_paused = true)]
+async fn ids_in_the_wrong_account_neither_misfile_nor_lose_mail() {
+    let mut office = Office::new(5).await;
+    for mailbox in ["Work", "Archive"] {
+        office.users.grant(mailbox, "lrswite").await;
+    }
+    office.users.listed(true).await;
+    let (id, work) = (
+        office.emails().await.remove(0),
+        text(&office.mailbox("Work").await["id"]),
+    );
+    let status = format!("STATUS {} (MAILBOXID)", adas("Work"));
+    assert!(
+        office
+            .users
+            .bob
+            .ok(&status)
+            .await
+            .concat()
+            .contains(&format!("({work})"))
+    );
+
+    let own = office.bob.mailbox("Archive").await;
+    assert!(text(&office.mailbox("Archive").await["id"]).starts_with(&format!("{own}-")));
+    let moving = json!({ "update": { &id: { "mailboxIds": { &own: true } } } });
+    assert!(office.call("Email/set", moving).await["notUpdated"][&id].is_object());
+    let email = office.call("Email/get", json!({ "ids": [id] })).await["list"][0].take();
+    assert_eq!(email["mailboxIds"], json!({ work: true }));
+
+    let attachments = json!([{ "blobId": email["blobId"], "type": "message/rfc822" }]);
+    let forward = json!({ "create": { "f": { "mailboxIds": { own: true }, "attachments": attachments } } });
+    let download = format!("GET /jmap/download/{}/{}/x", office.bobs, text(&email["blobId"]));
+    for (rights, is_readable) in [("lr", true), ("l", false)] {
+        office.users.grant("Work", rights).await;
+        let status = office.bob.request(&download, "").await.status;
+        assert_eq!(status, if is_readable { 200 } else { 404 });
+        let response = office.bob.call("Email/set", forward.clone()).await;
+        assert_eq!(response["created"]["f"].is_object(), is_readable, "{response}");
+    }
 }
 
 async fn copy_out_and_back(office: &mut Office, id: String, done: String) {

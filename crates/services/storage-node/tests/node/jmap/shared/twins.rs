@@ -67,6 +67,9 @@ impl Twin {
 
     fn number(&mut self, text: &str) -> String {
         let (id, part) = text.split_once('-').unwrap_or((text, ""));
+        if part == &self.office.adas[1..] {
+            return id.to_owned();
+        }
         let is_id = id.len() > 16
             && id.starts_with(['A', 'B', 'M', 'S', 'T'])
             && id[1..].bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -77,8 +80,8 @@ impl Twin {
         format!("#{}{part}", self.numbers.entry(id.to_owned()).or_insert(next))
     }
 
-    /// Returns all that the reader can learn now.
-    async fn observe(&mut self, edit: Option<&Value>) -> Vec<Value> {
+    /// Returns all that the reader can learn now, and by moving an Email to the mailbox with this number.
+    async fn observe(&mut self, target: Option<u64>) -> Vec<Value> {
         let events = self.events.arrived().await;
         let ids = self.office.emails().await;
         let emails = self
@@ -115,7 +118,7 @@ impl Twin {
         calls.extend((1..13).map(|id| {
             (
                 "Email/query",
-                json!({ "filter": { "inMailbox": format!("F{id}") }, "sort": [{ "property": "subject" }] }),
+                json!({ "filter": { "inMailbox": self.office.mailbox_id(id) }, "sort": [{ "property": "subject" }] }),
             )
         }));
         for (method, arguments) in calls {
@@ -132,7 +135,8 @@ impl Twin {
             }
         }
         seen.push(json!(events.last()));
-        if let Some((patch, id)) = edit.zip(ids.first()) {
+        if let Some((target, id)) = target.zip(ids.first()) {
+            let patch = json!({ "mailboxIds": { self.office.mailbox_id(target): true } });
             seen.push(
                 self.office
                     .call("Email/set", json!({ "update": { id: patch } }))
@@ -194,14 +198,13 @@ async fn hidden_activity_changes_no_answer_and_causes_no_event() {
         }
         for round in 0..ROUNDS {
             let visible = action(&mut random, round, false);
-            let target = format!("F{}", 1 + random.below(12));
-            let edit = json!({ "mailboxIds": { target: true } });
+            let target = 1 + random.below(12);
             let expected = {
                 quiet.imap(&visible).await;
-                quiet.observe(Some(&edit)).await
+                quiet.observe(Some(target)).await
             };
             busy.imap(&visible).await;
-            for (found, expected) in busy.observe(Some(&edit)).await.into_iter().zip(expected) {
+            for (found, expected) in busy.observe(Some(target)).await.into_iter().zip(expected) {
                 assert_eq!(found, expected, "seed {seed}, round {round}");
             }
             for twin in [&mut quiet, &mut busy] {
