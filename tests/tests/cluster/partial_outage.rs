@@ -139,18 +139,17 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
             scope.spawn(move || {
                 let ended = node.administer(&Vec::from_iter(named(command).split(' ')), "");
                 assert!(!ended.status.success(), "{ended}");
+                if ["account list", "queue list"].contains(&command) {
+                    assert_eq!(ended.status.code(), Some(75), "{ended}");
+                }
             });
         }
         for path in PATHS {
             scope.spawn(move || assert_eq!(api.get(path)["status"], 503, "{path}"));
         }
         scope.spawn(|| {
-            assert!(
-                selecting
-                    .refused(named(&format!("SELECT \"{SHARED}\"")))
-                    .text
-                    .contains("[UNAVAILABLE]")
-            )
+            let refusal = selecting.refused(named(&format!("SELECT \"{SHARED}\""))).text;
+            assert!(refusal.contains("[UNAVAILABLE]"), "{refusal}");
         });
         assert_eq!(
             api.get(&format!("accounts/{}", id.as_str().expect("an ID")))["address"],

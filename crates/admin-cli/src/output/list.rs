@@ -8,7 +8,7 @@ use mailstore::StoreError;
 use serde::Serialize;
 
 use crate::console::Console;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::output::Format;
 use crate::output::json::ArrayWriter;
 use crate::output::table::{Column, TableWriter};
@@ -72,12 +72,12 @@ async fn list_table<T, V, const N: usize>(
             Ok(item) => views(&item)
                 .into_iter()
                 .try_for_each(|view| table.push(row(view)))?,
-            Err(error) => outcome = Err(error),
+            Err(error) => outcome = Err(interrupted(error)),
         }
     }
     // Print the rows received before a failure.
     table.finish()?;
-    Ok(outcome?)
+    outcome
 }
 
 async fn list_array<T, V: Serialize>(
@@ -91,11 +91,22 @@ async fn list_array<T, V: Serialize>(
             Ok(item) => views(&item).iter().try_for_each(|view| array.push(view))?,
             Err(error) => {
                 array.abandon()?;
-                return Err(error.into());
+                return Err(interrupted(error));
             }
         }
     }
     Ok(array.finish()?)
+}
+
+/// An outage in the middle of a list leaves it incomplete, as a silent node does.
+fn interrupted(error: StoreError) -> CliError {
+    match CliError::from(error) {
+        error if error.exit() == Exit::Unavailable => CliError::Explained {
+            message: format!("the list is incomplete: {}", error.line()),
+            exit: Exit::TemporaryFailure,
+        },
+        error => error,
+    }
 }
 
 /// Flushes the list, then fails if any node did not contribute to it.
@@ -123,7 +134,7 @@ mod tests {
     #[tokio::test]
     async fn interrupted_list_prints_its_rows_and_fails() {
         for (format, expected) in [(Format::Table, "NUMBER\n7\n"), (Format::Json, "[\n  7\n")] {
-            let items = futures::stream::iter([Ok(7), Err(StoreError::Overloaded)]).boxed();
+            let items = futures::stream::iter([Ok(7), Err(StoreError::unavailable("no leader"))]).boxed();
             let rows: Rows<u32, 1> = ([("NUMBER", Align::Left)], |number| [number.to_string()]);
             let mut output = Vec::new();
             let mut console = Console {
@@ -134,7 +145,7 @@ mod tests {
                 bars: false,
             };
             let listed = list(items, |number| vec![*number], rows, (format, &mut console)).await;
-            assert!(matches!(listed, Err(CliError::Store(StoreError::Overloaded))));
+            assert_eq!(listed.map_err(|error| error.exit()), Err(Exit::TemporaryFailure));
             assert_eq!(String::from_utf8_lossy(&output), expected);
         }
     }

@@ -355,6 +355,7 @@ impl Outbox {
             Ok(None) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => {
                 if route == Route::Smarthost {
                     self.limited.lock().remove(&queue.account);
+                    self.stall.lock().forget(queue.account, None);
                 }
                 Ok(None)
             }

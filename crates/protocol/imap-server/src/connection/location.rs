@@ -38,6 +38,8 @@ const ANY: &str = "INBOX";
 const ACCOUNTS_AT_ONCE: usize = 8;
 /// Timeout for those queries, so that an unreachable account does not block the user's own mailboxes.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for the owner of a shared mailbox. mbsync gives up after 20 seconds, and skips the user's own mailboxes too.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the public account's id is cached.
 const PUBLIC_ACCOUNT_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of owners looked up for subscriptions to mailboxes that no known sharer lists.
@@ -342,6 +344,25 @@ async fn account_at(services: &Services, address: Address) -> Result<Option<Acco
     result.unwrap_or(Err(TIMED_OUT)).inspect_err(status::log)
 }
 
+/// Returns the account at an address once it has answered a question about one of its mailboxes.
+async fn answering_owner(
+    own: &Arc<AccountStore>,
+    owner: &Address,
+    mailbox: &MailboxName,
+) -> Result<Arc<AccountStore>, StoreError> {
+    const TIMED_OUT: StoreError = StoreError::unavailable("timed out waiting for the mailbox owner");
+    let asked = async {
+        let account = own.services().logins.authentication.account_at(owner).await?;
+        let store = own.for_account(account.unwrap_or_else(|| decoy_account(owner.as_str())));
+        match store.access(Some(mailbox)).await {
+            Ok(_) | Err(StoreError::Rejected(_)) => Ok(store),
+            Err(error) => Err(error),
+        }
+    };
+    let result = tokio::time::timeout(OWNER_TIMEOUT, Box::pin(asked)).await;
+    result.unwrap_or(Err(TIMED_OUT))
+}
+
 async fn query_access(store: Arc<AccountStore>) -> (Result<AccountAccess, StoreError>, Arc<AccountStore>) {
     const TIMED_OUT: StoreError = StoreError::unavailable("timed out listing an account's shared mailboxes");
     let result = tokio::time::timeout(QUERY_TIMEOUT, store.access(None)).await;
@@ -398,15 +419,14 @@ impl Connection {
             return Ok(MailboxLocation::own(own, name));
         };
         let rest = MailboxName::parse(rest).map_err(Rejection::Name)?;
-        let account = self.services.logins.authentication.account_at(&owner);
-        let (known, account) = join(own.access(Some(&name)), account).await;
+        let (known, store) = join(own.access(Some(&name)), answering_owner(&own, &owner, &rest)).await;
         match known {
             // Users may have created mailboxes with such names before the namespace existed.
             Ok(_) => return Ok(MailboxLocation::own(own, name)),
             Err(StoreError::Rejected(_)) => {}
             Err(error) => return Err(error.into()),
         }
-        let store = own.for_account(account?.unwrap_or_else(|| decoy_account(owner.as_str())));
+        let store = store?;
         let level = owners_level(&name, &self.services.options).filter(|_| !store.is_own());
         Ok(MailboxLocation {
             store,

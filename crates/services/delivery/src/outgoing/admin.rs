@@ -177,7 +177,17 @@ impl Outbox {
             self.remove(account, outgoing.number, QueueRemoval::default())
                 .await?;
         }
+        self.count_removal(account, None);
         Ok(())
+    }
+
+    /// Keeps the metrics true after one entry, or all, have been taken out of a queue.
+    fn count_removal(&self, account: AccountId, number: Option<OutgoingNumber>) {
+        self.stall.lock().forget(account, number);
+        let group = self.store.group_of(account);
+        for schedule in [&self.schedule, &self.local_schedule] {
+            schedule.review(AccountQueue { group, account }, self.store.steady_now());
+        }
     }
 
     /// Ends an attempt that an earlier leader has begun, so that the mail can be retried before its claim expires.
@@ -259,6 +269,7 @@ impl Outbox {
             self.store
                 .propose_for(Subject::Account(account), None, Command::Outgoing(settle))
                 .await?;
+            self.count_removal(account, Some(number));
             let (number, sender) = (number.0, mail.sender.as_str());
             tracing::info!(
                 target: LOG_TARGET, %account, number, sender, discarded = removal.discard,

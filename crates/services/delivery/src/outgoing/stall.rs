@@ -41,6 +41,13 @@ impl Stall {
         }
     }
 
+    /// Discounts mail that no longer waits to leave: one entry of an account, or all.
+    pub(super) fn forget(&mut self, account: AccountId, number: Option<OutgoingNumber>) {
+        self.deferred
+            .retain(|entry| *entry != (account, number.unwrap_or(entry.1)));
+        self.deferred_since.take_if(|_| self.deferred.is_empty());
+    }
+
     pub(super) fn duration(&self, now: Timestamp) -> Duration {
         let deferred = self
             .deferred_since
@@ -91,5 +98,23 @@ mod tests {
             [defer(2, true, 21), defer(3, true, 22), defer(4, false, 23)],
             [0, 22, 0]
         );
+    }
+
+    #[test]
+    fn removed_mail_is_no_stall() {
+        let (mut stall, account) = (Stall::default(), AccountId([1; 16]));
+        let defer_three = |stall: &mut Stall, now| {
+            (1..=3).for_each(|number| {
+                stall.record_attempt((account, OutgoingNumber(number)), true, minute(now))
+            });
+        };
+        defer_three(&mut stall, 0);
+        stall.forget(AccountId([2; 16]), None);
+        assert_eq!(stall.duration(minute(20)), Duration::from_mins(20));
+        stall.forget(account, Some(OutgoingNumber(2)));
+        assert_eq!(stall.duration(minute(20)), Duration::ZERO);
+        stall.forget(account, None);
+        defer_three(&mut stall, 30);
+        assert_eq!(stall.duration(minute(31)), Duration::from_mins(1));
     }
 }

@@ -86,6 +86,14 @@ impl Schedule {
         self.changed.notify_waiters();
     }
 
+    /// Has a sender read a known queue again, because mail has been taken out of it.
+    pub(crate) fn review(&self, queue: AccountQueue, now: Timestamp) {
+        let known = self.queues.lock().known.get(&queue).map(|entry| entry.status);
+        if let Some(status) = known {
+            self.found(queue, QueueStatus { due: now, ..status });
+        }
+    }
+
     /// As [`next_in`](Self::next_in), for the main lane.
     pub(crate) async fn next(&self, now: impl Fn() -> Timestamp) -> AccountQueue {
         self.next_in(Lane::Main, now).await

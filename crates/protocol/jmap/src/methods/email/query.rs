@@ -269,8 +269,13 @@ fn terms(text: &str) -> Vec<String> {
     while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
         let (term, after) = phrase(rest, first).unwrap_or_else(|| {
             let (word, after) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
-            // Webmail marks a prefix in this way, and every term is a substring anyway.
-            (without_punctuation(word.trim_end_matches('*')).to_owned(), after)
+            // Punctuation is searched for only if the text has nothing else. French puts a space before some of it.
+            let bare = without_punctuation(word);
+            let is_all = bare.is_empty() && word == text.trim();
+            (
+                if is_all { word.trim_end_matches('*') } else { bare }.to_owned(),
+                after,
+            )
         });
         terms.extend(Some(term.trim().to_owned()).filter(|term| !term.is_empty()));
         // What follows a closing quotation mark at once belongs to the sentence around it.
@@ -283,13 +288,12 @@ fn terms(text: &str) -> Vec<String> {
 
 /// Removes the punctuation that comes with a word that is pasted from a sentence. Symbols stay, as in `C++`, `#7` or `.pdf`.
 fn without_punctuation(word: &str) -> &str {
-    let bare = word
-        .trim_start_matches(['(', '[', '{', '<', '"', '\'', '‘', '¿', '¡', '「', '（'])
+    word.trim_start_matches(['(', '[', '{', '<', '"', '\'', '‘', '¿', '¡', '「', '（'])
+        // Webmail marks a prefix with an asterisk, and every term is a substring anyway.
         .trim_end_matches([
-            ')', ']', '}', '>', '"', '\'', '’', '.', ',', ';', ':', '!', '?', '…', '。', '、', '，', '」',
-            '）',
-        ]);
-    if bare.is_empty() { word } else { bare }
+            ')', ']', '}', '>', '"', '\'', '’', '.', ',', ';', ':', '!', '?', '…', '。', '、', '，', '！',
+            '？', '」', '）', '*',
+        ])
 }
 
 /// Returns the phrase at the start of a text, and what follows it.

@@ -210,10 +210,13 @@ async fn sender_learns_of_a_removal_and_gets_one_summary_of_securing() {
         .queue_remove(&demo, first, Default::default())
         .await
         .expect("removed");
+    sleep(MINUTE).await;
+    assert_eq!(site.world.first_running().node.outgoing_waiting().0, 2);
     for password in ["a new password", "a newer password"] {
         let secret = SecretChange::password(password.to_owned());
         router.account_secure(&demo, Some(secret)).await.expect("secured");
         sleep(MINUTE).await;
+        assert_eq!(site.world.first_running().node.outgoing_waiting().0, 0);
     }
     let mut owner = User::named(&site.world, DEMO, "a newer password");
     for (words, count) in [
