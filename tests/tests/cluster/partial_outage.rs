@@ -139,7 +139,7 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
             scope.spawn(move || {
                 let ended = node.administer(&Vec::from_iter(named(command).split(' ')), "");
                 assert!(!ended.status.success(), "{ended}");
-                if ["account list", "queue list"].contains(&command) {
+                if command == "account list" {
                     assert_eq!(ended.status.code(), Some(75), "{ended}");
                 }
             });

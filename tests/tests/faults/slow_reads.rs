@@ -1,5 +1,8 @@
 //! Users who wait for a slow disk.
 
+use std::thread;
+use std::time::Duration;
+
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::server::PASSWORD;
@@ -81,6 +84,12 @@ fn every_kind_of_read_counts_as_a_wait_for_the_disk() {
     let mut client = Imap::login(server.access());
     client.ok("SELECT INBOX");
     client.ok("SORT (DATE) UTF-8 ALL");
+    // Short reads run on the runtime's threads until they are slow. One of three seconds ends that for minutes, and is no wait yet.
+    faults.set_reads(0, Reads::Stalled);
+    let tag = client.begin("FETCH 2 (BODY.PEEK[])").expect("sent");
+    thread::sleep(Duration::from_secs(3));
+    faults.set_reads(0, Reads::Normal);
+    client.end(&tag).expect("a response");
     server.assert_check_passes("disks");
 
     faults.set_reads(0, Reads::Slow);
@@ -89,14 +98,11 @@ fn every_kind_of_read_counts_as_a_wait_for_the_disk() {
     let report = server.administer(&["doctor", "--output", "json"], "").text();
     assert!(report.contains("wait for its disk"), "{report}");
 
-    // A read that is known to be slow leaves the runtime's threads.
     for command in [
         "SEARCH 2 BODY absent",
         "FETCH 2:4 (BODY.PEEK[])",
         "FETCH 1 (BODY.PEEK[])",
     ] {
-        faults.set_reads(0, Reads::Slow);
-        client.ok(command);
         let before = disk_waits(&server);
         faults.set_reads(0, Reads::Stalled);
         let tag = client.begin(command).expect("sent");

@@ -53,10 +53,20 @@ pub(crate) async fn list<T, V: Serialize, const N: usize>(
     rows: Rows<V, N>,
     (format, console): (Format, &mut Console<'_>),
 ) -> Result<(), CliError> {
-    match format {
+    let mut has_items = false;
+    let items = items.inspect(|item| has_items |= item.is_ok()).boxed();
+    let outcome = match format {
         Format::Table => list_table(items, views, rows, console).await,
         Format::Json => list_array(items, views, console).await,
-    }
+    };
+    // An outage in the middle of a list leaves it incomplete, as a silent node does.
+    outcome.map_err(|error| match has_items && error.exit() == Exit::Unavailable {
+        true => CliError::Explained {
+            message: format!("the list is incomplete: {}", error.line()),
+            exit: Exit::TemporaryFailure,
+        },
+        false => error,
+    })
 }
 
 async fn list_table<T, V, const N: usize>(
@@ -72,12 +82,12 @@ async fn list_table<T, V, const N: usize>(
             Ok(item) => views(&item)
                 .into_iter()
                 .try_for_each(|view| table.push(row(view)))?,
-            Err(error) => outcome = Err(interrupted(error)),
+            Err(error) => outcome = Err(error),
         }
     }
     // Print the rows received before a failure.
     table.finish()?;
-    outcome
+    Ok(outcome?)
 }
 
 async fn list_array<T, V: Serialize>(
@@ -91,22 +101,11 @@ async fn list_array<T, V: Serialize>(
             Ok(item) => views(&item).iter().try_for_each(|view| array.push(view))?,
             Err(error) => {
                 array.abandon()?;
-                return Err(interrupted(error));
+                return Err(error.into());
             }
         }
     }
     Ok(array.finish()?)
-}
-
-/// An outage in the middle of a list leaves it incomplete, as a silent node does.
-fn interrupted(error: StoreError) -> CliError {
-    match CliError::from(error) {
-        error if error.exit() == Exit::Unavailable => CliError::Explained {
-            message: format!("the list is incomplete: {}", error.line()),
-            exit: Exit::TemporaryFailure,
-        },
-        error => error,
-    }
 }
 
 /// Flushes the list, then fails if any node did not contribute to it.

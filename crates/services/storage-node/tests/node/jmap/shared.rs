@@ -207,7 +207,7 @@ async fn assistant_files_copies_and_subscribes() {
 #[tokio::test(start_paused = true)]
 async fn ids_in_the_wrong_account_neither_misfile_nor_lose_mail() {
     let mut office = Office::new(5).await;
-    for mailbox in ["Work", "Archive"] {
+    for mailbox in ["Work", "INBOX"] {
         office.users.grant(mailbox, "lrswite").await;
     }
     office.users.listed(true).await;
@@ -226,8 +226,8 @@ async fn ids_in_the_wrong_account_neither_misfile_nor_lose_mail() {
             .contains(&format!("({work})"))
     );
 
-    let own = office.bob.mailbox("Archive").await;
-    assert!(text(&office.mailbox("Archive").await["id"]).starts_with(&format!("{own}-")));
+    let own = office.bob.mailbox("INBOX").await;
+    assert!(text(&office.mailbox("INBOX").await["id"]).starts_with(&format!("{own}-")));
     let moving = json!({ "update": { &id: { "mailboxIds": { &own: true } } } });
     assert!(office.call("Email/set", moving).await["notUpdated"][&id].is_object());
     let email = office.call("Email/get", json!({ "ids": [id] })).await["list"][0].take();

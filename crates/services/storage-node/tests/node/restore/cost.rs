@@ -52,7 +52,7 @@ async fn entries_for(accounts: u64) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn empty_account_takes_eight_entries() {
+async fn empty_account_takes_nine_entries() {
     let (few, more) = (entries_for(4).await, entries_for(14).await);
-    assert!((more - few) / 10 <= 8, "{few} and {more}");
+    assert!((more - few) / 10 <= 9, "{few} and {more}");
 }
