@@ -67,6 +67,9 @@ def test_extras_reach_only_their_pods(base: Values, component: str, kind: str, s
     only["env"] += EXTRAS["extraEnv"]
     only["envFrom"] = EXTRAS["extraEnvFrom"]
     only["volumeMounts"] += EXTRAS["extraVolumeMounts"]
+    if component == "proxy":
+        # Network policies that select the proxies by label must admit the hook too.
+        plain.one("Job")["spec"]["template"]["metadata"]["labels"] |= EXTRAS["podLabels"]
     assert made == plain
 
 

@@ -38,7 +38,7 @@ UNSAFE: list[tuple[Values, str]] = [
     ({"storage": {"replicas": 3}, "hostName": "mail.example.org"}, "--host-name mail.example.org | kubectl apply"),
     (
         merged(CLUSTER, {"storage": {"replicas": 5, "decommissioned": [5]}}),
-        "kubectl delete pvc -n post data-mail-facteur-storage-5` if it still exists, then remove its number",
+        "Only otherwise, first delete its old volume with `kubectl delete pvc -n post data-mail-facteur-storage-5`",
     ),
     (merged(CLUSTER, {"storage": {"stopped": [4]}}), "storage.stopped: there is no pod mail-facteur-storage-4"),
     ({"storage": {"salvageClaim": "a", "extraVolumes": [{"name": "salvage"}]}}, "the chart uses the name salvage"),

@@ -229,7 +229,7 @@ impl StoredContent {
         self.inner.arrivals.lock().get(&group).copied().unwrap_or(0)
     }
 
-    /// See [`Content::reconcile`](crate::Content::reconcile).
+    /// See [`Content::reconcile`].
     pub(super) fn sweep(
         &self,
         group: GroupId,
