@@ -3,7 +3,7 @@
 use cluster_tests::program::ProgramOutput;
 use cluster_tests::server::Access;
 use cluster_tests::stand_in::Target;
-use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, mail};
+use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, mail, wait};
 
 struct Mutt {
     scratch: Scratch,
@@ -188,8 +188,11 @@ fn neomutt_opens_names_with_dots_at_a_courier_style_site() {
     owner.ok(format!("SETACL INBOX.v1&ICQ-2 {} lrs", access.user));
     let mut client = Imap::login(access);
     client.ok("ENABLE UTF8=ACCEPT");
-    let listed = client.ok("LIST \"\" Other*2").lines().concat();
-    let name = listed.rsplit('"').nth(1).expect("a name");
+    // The owner's group tells the user's group of a grant after SETACL has ended.
+    let name = wait::until("the shared mailbox", || {
+        let listed = client.ok("LIST \"\" Other*2").lines().concat();
+        listed.rsplit('"').nth(1).map(str::to_owned)
+    });
     let mutt = Mutt::new(access);
     let command = format!("neomutt -f 'imaps://localhost:{}/{name}'", access.imaps.port());
     let ended = mutt.run(&command, "<pipe-message>cat >> read<enter><quit>");
