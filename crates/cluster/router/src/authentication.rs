@@ -24,6 +24,14 @@ use crate::router::Router;
 const LOGIN_REDIRECTS_MAX: usize = 2;
 
 impl Router {
+    /// Returns the account that has this login name. Unlike [`Authentication::account_at`], which looks up other users, it waits through an outage.
+    ///
+    /// # Errors
+    /// If the group of the address is unavailable.
+    pub async fn account_of_login(&self, name: &Address) -> Result<Option<AccountId>, StoreError> {
+        self.account_named(&mut self.attempts(), name.as_str()).await
+    }
+
     async fn account_named(
         &self,
         attempts: &mut Attempts,
@@ -95,7 +103,8 @@ impl Authentication for Router {
     }
 
     async fn account_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
-        self.account_named(&mut self.attempts(), address.as_str()).await
+        self.account_named(&mut self.attempts().of_guest(), address.as_str())
+            .await
     }
 }
 

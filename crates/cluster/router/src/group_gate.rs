@@ -100,6 +100,11 @@ impl GroupGate {
         state.dispatch();
     }
 
+    /// Returns when the group's outage began.
+    pub(crate) fn down_since(&self) -> Option<Instant> {
+        self.0.lock().outage.as_ref().map(|outage| outage.began)
+    }
+
     /// Returns whether a call may be retried now: the group is up, or no other call has probed it within `interval`.
     pub(crate) fn take_turn(&self, interval: Duration) -> bool {
         self.0

@@ -11,6 +11,10 @@ use crate::group_gate::Subscription;
 use crate::lanes::Work;
 use crate::request_limiter::LoginStep;
 
+/// How long an outage may last before calls for another user's account no longer wait for its end. That is enough for an election. Clients
+/// send such calls between those for their own mail: Roundcube sends three for one click, and mbsync gives up after 20 seconds.
+const GUEST_PATIENCE: Duration = Duration::from_secs(10);
+
 /// How long a call is retried before it fails as unavailable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RetryPolicy {
@@ -89,6 +93,8 @@ pub struct Attempts {
     pub(crate) subscription: Option<Subscription>,
     /// Whether only a leader with a quorum serves the call, so that an answer shows that its group is available.
     pub(crate) needs_quorum: bool,
+    /// When the call began, if it concerns another user's account.
+    guest_since: Option<Instant>,
     /// Set if no person waits for the call.
     is_unattended: bool,
     /// Counts the call if its retries take long or fail.
@@ -110,6 +116,7 @@ impl Attempts {
             is_delivery: false,
             subscription: None,
             needs_quorum: true,
+            guest_since: None,
             is_unattended: false,
             waits,
             is_long: false,
@@ -122,6 +129,20 @@ impl Attempts {
             session: Some(session),
             ..self
         }
+    }
+
+    /// Makes these the attempts of a call that concerns another user's account.
+    pub(crate) fn of_guest(self) -> Self {
+        Self {
+            guest_since: Some(Instant::now()),
+            ..self
+        }
+    }
+
+    /// Returns when a guest's call stops waiting for a leader, given the start of the group's outage.
+    pub(crate) fn end_of_patience(&self, down_since: Option<Instant>) -> Option<Instant> {
+        let since = self.guest_since?;
+        Some(down_since.unwrap_or(since).min(since) + GUEST_PATIENCE)
     }
 
     /// Makes these the attempts of a call for which no person waits, so that its waits are not counted.

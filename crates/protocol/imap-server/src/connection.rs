@@ -9,6 +9,7 @@ pub(crate) mod passthrough;
 mod progress;
 pub(crate) mod sync;
 mod upgrade;
+pub(crate) mod visible;
 
 pub(crate) use upgrade::{Upgrade, transport as new_transport};
 

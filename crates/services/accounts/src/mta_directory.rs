@@ -7,7 +7,7 @@ use mailstore::address::Address;
 use mailstore::backend::passthrough_account_id;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::ports::{Authentication, MtaDirectory, RecipientRefusal};
+use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::support::SendingVerdict;
 use mailstore::{Rejection, StoreError};
 use router::AWAITS_INITIAL_NODE;
@@ -42,7 +42,7 @@ impl MtaDirectory for AccountRouter {
                 .of(login)
                 .map(|_| passthrough_account_id(login.as_str()))
         };
-        match self.account_at(login).await?.or_else(at_backend) {
+        match self.account_of_login(login).await?.or_else(at_backend) {
             Some(account) => {
                 self.at_leader(account, |node| async move {
                     node.admit_sending(account, client, recipients, is_dry_run).await

@@ -144,10 +144,17 @@ impl Router {
         self.log_refusal(Some(caller.owner), result)
     }
 
+    fn session_attempts(&self, caller: &Caller) -> Attempts {
+        let attempts = self.attempts().of_session(caller.session);
+        if caller.actor == caller.owner {
+            attempts
+        } else {
+            attempts.of_guest()
+        }
+    }
+
     fn command_attempts(&self, caller: &Caller) -> Attempts {
-        self.attempts()
-            .of_session(caller.session)
-            .in_lane(Work::Command, caller.actor)
+        self.session_attempts(caller).in_lane(Work::Command, caller.actor)
     }
 
     /// Like [`for_session`](Self::for_session), for a read that is mostly quick, and so shows how busy the node is.
@@ -169,10 +176,7 @@ impl Router {
         F: Future<Output = Result<T, StoreError>>,
     {
         let _turn = self.inner.searches.take(caller.actor).await;
-        let mut attempts = self
-            .attempts()
-            .of_session(caller.session)
-            .with_overtime(SEARCH_TIMEOUT);
+        let mut attempts = self.session_attempts(caller).with_overtime(SEARCH_TIMEOUT);
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use mailstore::ports::StorageNode;
 use mailstore::{GroupId, StoreError};
+use tokio::time::timeout_at;
 
 use super::{Router, Routes, name_destination};
 use crate::destination::Destination;
@@ -186,8 +187,13 @@ impl<'a> LeaderSearch<'a> {
         if self.router.routes().layout.lost.contains(&group) {
             return Err(final_error(cause, self.is_uncertain));
         }
-        let paused = self.router.await_turn(&gate, self.attempts).await;
-        paused.map_err(|_| final_error(cause, self.is_uncertain))
+        let end = self.attempts.end_of_patience(gate.down_since());
+        let turn = self.router.await_turn(&gate, self.attempts);
+        let paused = match end {
+            Some(end) => timeout_at(end, turn).await.ok().and_then(Result::ok),
+            None => turn.await.ok(),
+        };
+        paused.ok_or_else(|| final_error(cause, self.is_uncertain))
     }
 }
 

@@ -141,6 +141,27 @@ async fn commands_make_their_first_round_and_then_take_turns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn guests_wait_for_an_election_but_not_through_a_long_outage() {
+    let storage = Storage::failing(DOWN);
+    let visit = async || {
+        let (began, mut attempts) = (tokio::time::Instant::now(), storage.router.attempts().of_guest());
+        let call = |_| async { storage.failure.lock().clone().map_or(Ok(()), Err) };
+        let result = storage.router.at_leader_within(&mut attempts, GROUP, call).await;
+        (result.is_ok(), began.elapsed().as_secs())
+    };
+    assert_eq!([visit().await, visit().await], [(false, 10), (false, 0)]);
+    *storage.failure.lock() = None;
+    assert_eq!(visit().await, (true, 0));
+
+    *storage.failure.lock() = Some(DOWN);
+    let election = async {
+        sleep(Duration::from_secs(5)).await;
+        *storage.failure.lock() = None;
+    };
+    assert_eq!(tokio::join!(visit(), election).0, (true, 5));
+}
+
+#[tokio::test(start_paused = true)]
 async fn overload_and_slot_moves_do_not_mark_a_group() {
     for failure in [
         StoreError::Overloaded,

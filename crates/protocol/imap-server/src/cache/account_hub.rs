@@ -24,7 +24,8 @@ use super::account_view::{AccountView, Names};
 use super::annotations::Annotations;
 use super::watch_hub::{RESUME_WAIT, Stores, any_live};
 use crate::account_store::AccountStore;
-use crate::connection::location::{MailboxKey, VisibleMailboxes};
+use crate::connection::location::MailboxKey;
+use crate::connection::visible::VisibleMailboxes;
 
 /// Maximum number of mailboxes refreshed individually. Above it, the whole tree is fetched.
 const SINGLE_REFRESHES_MAX: usize = 16;

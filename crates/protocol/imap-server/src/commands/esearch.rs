@@ -21,9 +21,8 @@ use super::search::{self, ExtendedResponse, SearchMatches, SearchRequest};
 use crate::account_store::AccountStore;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
-use crate::connection::location::{
-    MailboxKey, MailboxLocation, VisibleMailboxes, is_below, shared_namespaces,
-};
+use crate::connection::location::{MailboxKey, MailboxLocation, is_below, shared_namespaces};
+use crate::connection::visible::VisibleMailboxes;
 use crate::convert;
 use crate::session::mailboxes::Mailboxes;
 use crate::session::results::Source;

@@ -18,7 +18,8 @@ use super::metadata::ListedAnnotations;
 use super::status;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
-use crate::connection::location::{MailboxLocation, VisibleMailboxes, shared_namespaces};
+use crate::connection::location::{MailboxLocation, shared_namespaces};
+use crate::connection::visible::VisibleMailboxes;
 use crate::convert;
 use select::{ListQuery, Listed, ShownTree};
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::login::Protocols;
-use mailstore::ports::{AccessTokenFault, Authentication};
+use mailstore::ports::AccessTokenFault;
 use sasl::{Credential, ExternalCredential, Failure, Mechanism, Secret, Step, UserProfile};
 use topology::FeatureLevel;
 
@@ -89,7 +89,7 @@ impl LoginExchange {
     /// A node that is still starting can neither look for an account nor create one.
     async fn may_have_account(&self, name: &Address) -> Result<bool, StoreError> {
         match self.authenticator.store.router() {
-            Ok(router) => Ok(router.account_at(name).await?.is_some()),
+            Ok(router) => Ok(router.account_of_login(name).await?.is_some()),
             Err(_) => Ok(true),
         }
     }
