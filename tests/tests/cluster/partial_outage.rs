@@ -195,7 +195,9 @@ fn check_scale_hook(cluster: &mut Cluster) {
     };
     let refused = check_scale("3");
     assert!(
-        refused.status.code() == Some(78) && refused.errors.contains("stop node-4"),
+        refused.status.code() == Some(78)
+            && refused.errors.contains("stop node-4")
+            && refused.errors.contains("pending-rollback"),
         "{refused}"
     );
     assert!(check_scale("4").text().contains("keeps every member"));
@@ -228,6 +230,11 @@ fn check_jmap(address: SocketAddr, owner: &str) {
         reader.accounts
     );
     reader.mailbox("inbox").expect("an answer");
+    let blobs = json!({ "blobIds": [format!("B{}", "0".repeat(24))] });
+    let refusal = reader
+        .call("Email/parse", blobs)
+        .expect_err("the owner may have the blob");
+    assert!(refusal.to_string().contains("serverUnavailable"), "{refusal}");
     owner.clone_into(&mut reader.account);
     let shared = reader.call("Mailbox/get", json!({}));
     assert!(format!("{shared:?}").contains("serverUnavailable"), "{shared:?}");

@@ -1,5 +1,6 @@
 //! `facteur check-scale`: the Helm chart's hook, which refuses a replica count that would stop a member of the cluster.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use data_dir::DataDir;
@@ -37,7 +38,7 @@ pub fn run(arguments: &SettingsArguments, kept: &RangeInclusive<u64>, build: &Bu
     );
     Err(Failure::new(Exit::Config, line).advise(
         "keep the present count, or first run `facteur node decommission NAME --reuse-name` for each of them",
-    ))
+    ).advise("after a refused rollback, Helm stays in pending-rollback and refuses upgrades; to keep the nodes, run `helm rollback` to the failed revision"))
 }
 
 fn ask(settings: Settings, build: &Build) -> Result<std::sync::Arc<Topology>, Failure> {
@@ -63,5 +64,6 @@ fn dropped<'a>(known: &'a Topology, kept: &RangeInclusive<u64>) -> Vec<&'a str> 
     let higher = numbered
         .iter()
         .filter(|(number, node)| number > kept.end() && Some(&node.site) == site);
-    higher.map(|(_, node)| node.name.as_str()).collect()
+    let by_number = BTreeMap::from_iter(higher.map(|(number, node)| (number, node.name.as_str())));
+    by_number.into_values().collect()
 }

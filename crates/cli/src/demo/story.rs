@@ -217,7 +217,7 @@ impl<'a> Stage<'a> {
         unless_refused(router.app_password_add(&account, name, Protocols::ALL).await)
     }
 
-    /// Most of the quota is in a folder that a mail program has moved into Trash.
+    /// Most of the quota is in a folder that a client has moved into Trash.
     async fn fill(&self, destination: Destination<'_>) -> Result<(), StoreError> {
         const FOLDER: &str = "Trash/Old shoots";
         destination.deliver_to("Trash", "Trash", &[]).await?;

@@ -3,7 +3,6 @@
 //! No ID shows the storage's name of a stored message, which is the same in every account.
 
 use std::fmt;
-use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -233,9 +232,23 @@ impl User {
         let owners = Box::pin(self.owners()).await?;
         let asked = owners.iter().map(|owner| async move {
             let guest = self.in_account(owner.account);
-            timeout(PATIENCE, guest.open_email(id, part)).await.ok()?.ok()?
+            let opened = timeout(PATIENCE, guest.open_email(id, part)).await;
+            opened.unwrap_or_else(|_| {
+                Err(MethodError::unavailable(
+                    "the owner of a shared mailbox does not answer",
+                ))
+            })
         });
-        Ok(FuturesUnordered::from_iter(asked).filter_map(ready).next().await)
+        // The blob is absent only if every owner has said so.
+        let (mut asked, mut outcome) = (FuturesUnordered::from_iter(asked), Ok(None));
+        while let Some(opened) = asked.next().await {
+            match opened {
+                Ok(Some(blob)) => return Ok(Some(blob)),
+                Err(error) if !error.is_no_account() => outcome = Err(error),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        outcome
     }
 
     /// A draft that has just been destroyed still has its parts, which a client may attach to its successor.
