@@ -7,7 +7,7 @@ use audit::{Actor, Via};
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::ports::{AccountSelector, Login};
-use mailstore::standing::{HeldLogin, SourceLogin, Standing};
+use mailstore::standing::{Ending, HeldLogin, SourceLogin, Standing};
 use mailstore::support::Attribution;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 
@@ -76,6 +76,11 @@ impl Ports {
         let mut verdict = check(None);
         if verdict.is_ok() && ticket.is_change {
             verdict = check(Some(&self.source_login(account, client).await?));
+        }
+        if verdict == Err(Ending::Source) {
+            // A ticket has no record of its own. It would otherwise go on reading, and return when the source lifts its lock.
+            site.session_kick(&AccountSelector::Id(account), None).await?;
+            tracing::info!(%account, "ended the logins of an account, because its identity source refuses one");
         }
         if let Err(ending) = verdict {
             tracing::info!(%account, %client, ?ending, "refused a ticket whose login has ended");

@@ -123,8 +123,8 @@ fn table() -> BTreeMap<(Event, Kind), &'static str> {
 fn is_expected_to_go_on(cell: &str, interlude: Option<&str>) -> Option<bool> {
     match (cell, interlude) {
         ("ends" | "ends³", _) | (_, Some("ends")) | ("ends¹", None) => Some(false),
-        ("stays", None | Some("stays")) | ("stays²", None) => Some(true),
-        ("ends¹" | "stays²", Some("stays")) => None,
+        ("stays", None | Some("stays")) | ("stays²" | "stays³", None) => Some(true),
+        ("ends¹" | "stays²" | "stays³", Some("stays")) => None,
         other => unreachable!("an unknown cell: {other:?}"),
     }
 }
@@ -473,6 +473,28 @@ async fn logins_end_as_the_manual_says() {
     Box::pin(world.recover(NODE)).await;
     world.boot(NODE).await.expect("the node restarts");
     check(&world, &mut logins, Some(Event::Recovery)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_by_the_source_ends_all_logins_for_good() {
+    let source: Arc<FakeSource> = Arc::default();
+    let world = site(&source).await;
+    for event in [Event::SourcePassword, Event::SourceLock, Event::SourceRemoval] {
+        let logins = log_in_everyone(&world, &source, event).await;
+        let ticket = logins.last().expect("a ticket");
+        let before = (source.users.lock().clone(), source.hashes.lock().clone());
+        cause(&world, &source, event, &logins).await.expect("caused");
+        assert!(!ticket.goes_on(&world).await, "{event:?}");
+
+        (*source.users.lock(), *source.hashes.lock()) = before;
+        let read = ports(&world).guard_for_ticket(ticket.ticket(false)).await;
+        assert!(read.expect("an answer").is_none(), "{event:?}");
+        for held in &logins {
+            assert!(!held.goes_on(&world).await, "{event:?}, {:?}", held.kind);
+        }
+        let again = Held::log_in(&world, event, Kind::Ticket, Protocols::SELF_SERVICE, PASSWORD).await;
+        assert!(again.goes_on(&world).await, "{event:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
