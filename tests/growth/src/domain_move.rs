@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_tests::log;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::GroupId;
 use mailstore::domain::DomainName;
@@ -32,12 +33,14 @@ async fn longest_sign_up(accounts: usize) -> Duration {
     });
     world.machine_mut(MACHINE).options.groups = consensus::GroupOptions::default();
     world.boot_all().await.expect("the node starts");
-    let added = stream::iter(0..accounts).map(|number| add(&world, number));
+    let (router, began) = (world.router(), Instant::now());
+    let added = stream::iter(0..accounts).map(|number| add(&router, number));
     added
         .buffer_unordered(256)
         .try_collect::<()>()
         .await
         .expect("the accounts");
+    log::info(&format!("added {accounts} accounts in {:.0?}", began.elapsed()));
 
     let slot = DomainName::parse("example.org").expect("a name").id().slot();
     let topology = || world.topology().expect("a topology");
@@ -48,10 +51,10 @@ async fn longest_sign_up(accounts: usize) -> Duration {
         .change_topology(&Command::BeginSlotMove { slots, to })
         .await;
     let epoch = begun.expect("a leader").expect("a valid move").epoch;
-    let mut longest = Duration::ZERO;
+    let (moving_since, mut longest) = (Instant::now(), Duration::ZERO);
     for number in accounts.. {
         let began = Instant::now();
-        add(&world, number).await.expect("an account");
+        add(&router, number).await.expect("an account");
         longest = longest.max(began.elapsed());
         if topology().epoch >= epoch && topology().moves.is_empty() {
             break;
@@ -59,5 +62,9 @@ async fn longest_sign_up(accounts: usize) -> Duration {
         sleep(SIGN_UP_INTERVAL.saturating_sub(began.elapsed())).await;
     }
     assert_eq!(topology().slots.group_of(slot), to, "the move was aborted");
+    log::info(&format!(
+        "moved their domain in {:.1?}, with a longest sign-up of {longest:.0?}",
+        moving_since.elapsed()
+    ));
     longest
 }

@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use cluster_tests::server::PASSWORD;
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::StoreError;
+use mailstore::address::Address;
 use mailstore::domain::DomainName;
+use mailstore::login::LoginRules;
+use mailstore::ports::{AccountAdd, Administration, SecretChange};
 use simulation::{World, WorldOptions};
 use tokio::time::Instant;
 
@@ -25,12 +29,12 @@ async fn scan(accounts: usize) -> Duration {
     let options = &mut world.machine_mut(MACHINE).options;
     options.groups = consensus::GroupOptions::default();
     world.boot_all().await.expect("the node starts");
+    let router = world.router();
     let added = stream::iter(0..accounts)
-        .map(|number| add(&world, number))
+        .map(|number| add(&router, number))
         .buffer_unordered(256)
         .try_collect::<()>();
     added.await.expect("the accounts");
-    let router = world.router();
     let found = router
         .look_up_domain(&DomainName::parse("example.org").expect("a name"))
         .await;
@@ -40,9 +44,14 @@ async fn scan(accounts: usize) -> Duration {
     began.elapsed()
 }
 
-pub async fn add(world: &World, number: usize) -> Result<(), mailstore::StoreError> {
-    world
-        .add_account(&format!("user{number}@example.org"), PASSWORD)
-        .await
-        .map(drop)
+/// All sign-ups share one router. Each new one would follow the topology until the world ends.
+pub async fn add(router: &impl Administration, number: usize) -> Result<(), StoreError> {
+    let add = AccountAdd {
+        address: Address::parse(&format!("user{number}@example.org")).expect("an address"),
+        secret: SecretChange::password(PASSWORD),
+        limits: None,
+        login_rules: LoginRules::default(),
+        idempotency_key: None,
+    };
+    router.account_add(add).await.map(drop)
 }
