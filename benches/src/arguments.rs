@@ -57,6 +57,10 @@ pub struct Arguments {
     /// PID of a server process; memory and CPU time are reported for it and its descendants.
     #[arg(long = "pid")]
     pub pids: Vec<u32>,
+    /// Before and after each run of a throughput row, wait until the server's processes are idle. Its CPU time then includes the work
+    /// that follows a response, such as asynchronous replication.
+    #[arg(long)]
+    pub until_idle: bool,
     /// Delay before the memory of idle sessions is measured, and before each `store-paused`, in seconds.
     #[arg(long, default_value_t = 15.0)]
     pub settle_seconds: f64,

@@ -115,6 +115,19 @@ impl Imap {
         Ok(())
     }
 
+    /// Empties a mailbox, or creates it. Unlike a deleted mailbox, an expunged message does not return from Dovecot's replica.
+    pub async fn clear(&mut self, mailbox: &str) -> anyhow::Result<()> {
+        match self.messages(mailbox).await? {
+            None => self.recreate(mailbox).await,
+            Some(0) => Ok(()),
+            Some(_) => {
+                self.select(mailbox).await?;
+                self.command("STORE 1:* +FLAGS.SILENT (\\Deleted)").await?;
+                self.command("CLOSE").await.map(drop)
+            }
+        }
+    }
+
     pub async fn append(&mut self, mailbox: &str, message: &[u8]) -> anyhow::Result<()> {
         let tag = self.tag();
         let plus = if self.literal_plus { "+" } else { "" };

@@ -2,13 +2,22 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use tokio::time::sleep;
 
 /// Clock ticks per second in `/proc/PID/stat`; Linux reports 100 to user space on every platform.
 const TICKS_PER_SECOND: u64 = 100;
 
 /// The threads of which a Facteur node has only one, and through which every message passes.
 const SERIAL_THREADS: [&str; 4] = ["blob-writer", "blob-sync", "wal-writer", "table-writer"];
+
+/// Longer than the half second for which Dovecot delays the notification of its replicator.
+const IDLE_INTERVAL: Duration = Duration::from_millis(700);
+/// Processes that use no more CPU time in that interval are idle.
+const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// CPU time by the name of a thread.
 pub type ThreadTimes = BTreeMap<&'static str, Duration>;
@@ -45,6 +54,23 @@ impl Processes {
             Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
         };
         self.roots.iter().map(of_root).collect()
+    }
+
+    /// Waits until the processes are idle, and returns their [CPU times](Self::cpu_times) from when that began.
+    pub async fn cpu_times_once_idle(&self) -> anyhow::Result<Vec<Duration>> {
+        let (began, mut before) = (Instant::now(), self.cpu_times());
+        loop {
+            sleep(IDLE_INTERVAL).await;
+            let after = self.cpu_times();
+            if after.iter().sum::<Duration>() <= before.iter().sum::<Duration>() + IDLE_CPU_TIME_MAX {
+                return Ok(before);
+            }
+            ensure!(
+                began.elapsed() < IDLE_TIMEOUT,
+                "the server is still busy after {IDLE_TIMEOUT:?}"
+            );
+            before = after;
+        }
     }
 
     /// Returns the CPU time of each serial thread so far, as the mean of the processes that have it.

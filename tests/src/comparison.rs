@@ -9,6 +9,7 @@ pub mod equivalence;
 pub mod load;
 pub mod machine;
 pub mod measurement;
+pub mod replicated;
 pub mod rows;
 pub mod servers;
 pub mod table;
@@ -45,7 +46,7 @@ pub struct Options {
     pub seconds: f64,
     /// Divisor for the mailbox sizes and idle session counts in the table of rows.
     pub divisor: usize,
-    /// Whether to also measure a cluster of three storage nodes and two proxies.
+    /// Whether to also measure a cluster of three storage nodes and two proxies, and in the rows of the size mix a replicated Dovecot.
     pub cluster: bool,
     /// Another Facteur binary to compare with, instead of Dovecot.
     pub baseline: Option<PathBuf>,
@@ -106,6 +107,9 @@ impl Comparison {
         let mut variants = group.first().map(Row::variants).unwrap_or_default();
         if self.options.cluster && group.iter().all(Row::suits_cluster) {
             variants.push(ServerVariant::Cluster);
+            if variants.contains(&ServerVariant::DovecotZstd) {
+                variants.push(ServerVariant::DovecotReplicated);
+            }
         }
         if self.options.side_by_side {
             let ours = [ServerVariant::Facteur, ServerVariant::Cluster];
@@ -114,11 +118,15 @@ impl Comparison {
                 .baseline
                 .iter()
                 .flat_map(|_| ours.map(ServerVariant::baseline));
-            variants = [ServerVariant::DovecotAlways, ServerVariant::DovecotZstd]
-                .into_iter()
-                .chain(ours)
-                .chain(earlier)
-                .collect();
+            variants = [
+                ServerVariant::DovecotAlways,
+                ServerVariant::DovecotZstd,
+                ServerVariant::DovecotReplicated,
+            ]
+            .into_iter()
+            .chain(ours)
+            .chain(earlier)
+            .collect();
         }
         let differences: Vec<_> = group
             .iter()

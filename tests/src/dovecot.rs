@@ -21,6 +21,7 @@ pub struct Dovecot {
     process: Option<Process>,
     scratch: Scratch,
     access: Access,
+    host_name: Option<&'static str>,
     starts: u32,
 }
 
@@ -35,6 +36,8 @@ pub struct DovecotOptions {
     pub settings: String,
     /// A Sieve script for all accounts. If set, delivery requires Debian's `dovecot-sieve`.
     pub script: Option<&'static str>,
+    /// Replaces the machine's name.
+    pub host_name: Option<&'static str>,
 }
 
 impl Default for DovecotOptions {
@@ -44,6 +47,7 @@ impl Default for DovecotOptions {
             password: format!("{{PLAIN}}{PASSWORD}"),
             settings: String::new(),
             script: None,
+            host_name: None,
         }
     }
 }
@@ -79,6 +83,7 @@ impl Dovecot {
             process: None,
             scratch,
             access,
+            host_name: options.host_name,
             starts: 0,
         };
         dovecot.restart();
@@ -114,8 +119,24 @@ impl Dovecot {
         let log = self.scratch.join(&format!("dovecot-{}.log", self.starts));
         let mut command = Command::new("dovecot");
         command.arg("-F").arg("-c").arg(self.scratch.join("dovecot.conf"));
+        command.envs(self.host_name.map(|name| ("DOVECOT_HOSTNAME", name)));
         self.process = Some(Process::start(&mut command, &log));
         wait::until("Dovecot", || Imap::connect(&self.access).ok());
+    }
+
+    /// Returns the number of messages in all accounts.
+    ///
+    /// # Panics
+    /// If `doveadm` fails.
+    #[must_use]
+    pub fn count_messages(&self) -> usize {
+        let totals = Program::new("doveadm")
+            .arguments(["-c"])
+            .arguments([self.scratch.join("dovecot.conf")])
+            .arguments(["mailbox", "status", "-A", "-t", "messages", "*"])
+            .succeed();
+        let count = |line: &str| line.rsplit('=').next()?.trim().parse::<usize>().ok();
+        totals.lines().map(|line| count(line).expect("a count")).sum()
     }
 
     /// Copies a mailbox on disk under each of these names, and subscribes to the copies. Dovecot's own CREATE gets

@@ -114,7 +114,7 @@ pub async fn appenders(
         };
         let mut client = target.session(account).await?;
         if mailboxes == Mailboxes::Own || number == 0 {
-            client.recreate(&mailbox).await?;
+            client.clear(&mailbox).await?;
         }
         workers.push(Append {
             client,

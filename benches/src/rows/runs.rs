@@ -50,6 +50,7 @@ impl<'a> Runs<'a> {
                 latency: None,
             },
             &used,
+            self.target.processes.cpu_times(),
         );
         Ok(done)
     }
@@ -72,19 +73,21 @@ impl<'a> Runs<'a> {
                 latency: None,
             },
             &used,
+            self.target.processes.cpu_times(),
         );
         Ok(())
     }
 
     /// Measures the throughput of `workers` for one run and returns them.
     pub async fn throughput<W: Worker>(&mut self, workers: Vec<W>) -> anyhow::Result<Vec<W>> {
+        self.settled_cpu_times().await?;
         let used = self.target.processes.cpu_times();
         let serial = self.target.processes.serial_times();
         let duration = Duration::from_secs_f64(self.target.arguments.seconds);
         let (start, idle) = (Instant::now(), idle_time());
         let (sample, workers) = throughput::measure(workers, duration).await?;
         let (idle, elapsed) = (idle_time().saturating_sub(idle), start.elapsed());
-        let times = [self.push(sample, &used), idle];
+        let times = [self.push(sample, &used, self.settled_cpu_times().await?), idle];
         for (name, time) in self.target.processes.serial_times() {
             *self.serial_times.entry(name).or_default() +=
                 time.saturating_sub(serial.get(name).copied().unwrap_or_default());
@@ -115,9 +118,17 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
+    /// Returns the server's CPU times, with `--until-idle` once it is idle.
+    async fn settled_cpu_times(&self) -> anyhow::Result<Vec<Duration>> {
+        match self.target.arguments.until_idle {
+            true => self.target.processes.cpu_times_once_idle().await,
+            false => Ok(self.target.processes.cpu_times()),
+        }
+    }
+
     /// Records a run, and returns the CPU time that the server has used for it.
-    fn push(&mut self, sample: Sample, used_before: &[Duration]) -> Duration {
-        let times = self.target.processes.cpu_times().into_iter().zip(used_before);
+    fn push(&mut self, sample: Sample, used_before: &[Duration], used: Vec<Duration>) -> Duration {
+        let times = used.into_iter().zip(used_before);
         let times: Vec<_> = times.map(|(now, before)| now.saturating_sub(*before)).collect();
         self.cpu_times.resize(times.len(), Duration::ZERO);
         for (sum, time) in self.cpu_times.iter_mut().zip(&times) {

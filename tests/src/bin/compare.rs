@@ -34,7 +34,7 @@ struct Arguments {
     /// Run a smoke test of a minute or two: one short run with a tenth of the messages.
     #[arg(long, conflicts_with_all = ["runs", "seconds", "divisor"])]
     quick: bool,
-    /// Also measure a cluster of three storage nodes and two proxies.
+    /// Also measure a cluster of three storage nodes and two proxies, and in the rows of the size mix a replicated Dovecot.
     #[arg(long)]
     cluster: bool,
     /// Compare with this Facteur binary instead of Dovecot, to find regressions.

@@ -67,8 +67,12 @@ impl Load {
     /// # Errors
     /// Fails if the server rejects a command or responds incorrectly.
     pub fn measure(&self, server: &dyn Contender, call: &RunSpec<'_>) -> Result<Vec<Sample>, String> {
-        let arguments = arguments(call, call.row.repeats);
+        let mut arguments = arguments(call, call.row.repeats);
+        if server.replicates() {
+            arguments.push("--until-idle".to_owned());
+        }
         let measurement = self.run((server, call.row.tls), arguments, RUN_TIMEOUT)?;
+        server.check_copies()?;
         let number = |name: &str| measurement.get(name).and_then(Value::as_f64);
         let unit = measurement
             .get("unit")

@@ -124,6 +124,7 @@ fn speeds(lines: &[RowResult]) -> String {
         "Dovecot, default",
         "Dovecot, zstd",
         "Facteur",
+        ServerVariant::DovecotReplicated.name(),
         "Cluster",
         "Unit",
         "Ratio",
@@ -141,6 +142,7 @@ fn speeds(lines: &[RowResult]) -> String {
             optimized,
             measurement(ServerVariant::DovecotZstd),
             measurement(facteur),
+            measurement(ServerVariant::DovecotReplicated),
             measurement(ServerVariant::Cluster),
             line.unit().name().to_owned(),
             times(ratio),
@@ -164,6 +166,7 @@ fn cpu_times(lines: &[RowResult]) -> String {
             line.optimized(),
             Some(ServerVariant::DovecotZstd),
             Some(facteur),
+            Some(ServerVariant::DovecotReplicated),
             Some(ServerVariant::Cluster),
         ];
         let time = |variant: Option<ServerVariant>| line.measurements.get(&variant?)?.processor_ms();
@@ -176,6 +179,7 @@ fn cpu_times(lines: &[RowResult]) -> String {
         "Dovecot, default",
         "Dovecot, zstd",
         "Facteur",
+        ServerVariant::DovecotReplicated.name(),
         "Cluster",
     ];
     table(&header, rows)
@@ -215,7 +219,7 @@ pub fn by_process(lines: &[RowResult]) -> String {
         "Per second",
         "Ratio",
         "CPU time, µs",
-        "Storage nodes, then proxies",
+        "Storage nodes or backends, then proxies",
         "Serial threads of a node",
     ];
     let notes: Vec<String> = lines.iter().flat_map(notes).collect();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::replicated::ReplicatedDovecot;
 use crate::cluster::{Cluster, Plan};
 use crate::dovecot::{Dovecot, DovecotOptions};
 use crate::network::Party;
@@ -113,6 +114,8 @@ pub enum ServerVariant {
     DovecotOptimized,
     /// Dovecot that fsyncs every write and compresses mail, as Facteur does.
     DovecotZstd,
+    /// Dovecot's proxy before two backends that fsync every write, and copy it to each other after responding.
+    DovecotReplicated,
     /// Dovecot with imap-hibernate.
     DovecotHibernating,
     /// Dovecot with a full-text index.
@@ -141,6 +144,7 @@ impl ServerVariant {
             Self::DovecotAlways => "Dovecot, always",
             Self::DovecotOptimized => "Dovecot, optimized",
             Self::DovecotZstd => "Dovecot, zstd",
+            Self::DovecotReplicated => "Dovecot, replicated",
             Self::DovecotHibernating => "Dovecot, hibernating",
             Self::DovecotXapian => "Dovecot, Xapian",
             Self::DovecotFiling => "Dovecot, Pigeonhole",
@@ -179,6 +183,7 @@ impl ServerVariant {
             Self::DovecotAlways => dovecot("mail_fsync = always\n", None),
             Self::DovecotOptimized => dovecot("mail_fsync = optimized\n", None),
             Self::DovecotZstd => dovecot(ZSTD, None),
+            Self::DovecotReplicated => Box::new(ReplicatedDovecot::start()),
             Self::DovecotHibernating => dovecot(HIBERNATING, None),
             Self::DovecotXapian => dovecot(XAPIAN, None),
             Self::DovecotFiling => dovecot("mail_fsync = always\n", Some(FILING)),
@@ -226,6 +231,19 @@ pub trait Contender: std::fmt::Debug {
     fn pop3_ports(&self) -> Vec<u16> {
         Vec::new()
     }
+
+    /// Returns whether it keeps several copies, so that a write still costs CPU time after its response.
+    fn replicates(&self) -> bool {
+        false
+    }
+
+    /// Checks that replication has nothing left to copy.
+    ///
+    /// # Errors
+    /// Says how the copies differ.
+    fn check_copies(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// A server that also listens for POP3.
@@ -255,6 +273,10 @@ impl<C: Contender> Contender for WithPop3<C> {
 
     fn pop3_ports(&self) -> Vec<u16> {
         self.1.iter().map(SocketAddr::port).collect()
+    }
+
+    fn replicates(&self) -> bool {
+        self.0.replicates()
     }
 }
 
@@ -347,6 +369,10 @@ impl Contender for Cluster {
         let node = self.nodes.first().expect("invariant: planned");
         node.wait_for_text_index(messages);
     }
+
+    fn replicates(&self) -> bool {
+        true
+    }
 }
 
 /// Returns the message count of the largest full-text index, once it reaches `messages` and none are waiting. A server
@@ -387,17 +413,24 @@ fn listed(number: usize) -> String {
 }
 
 fn dovecot(settings: &str, script: Option<&'static str>) -> Box<dyn Contender> {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let pop3 = free_address();
-    let common = HIGH_PERFORMANCE.replace("PROCESSORS", &processors.to_string());
-    let settings = common.replace("POP3_PORT", &pop3.port().to_string()) + settings;
     let options = DovecotOptions {
-        accounts: (0..ACCOUNTS).map(account).collect(),
-        password: PASSWORD_HASH.to_owned(),
-        settings,
         script,
+        ..dovecot_options(pop3, settings)
     };
     Box::new(WithPop3(Dovecot::start(&options), vec![pop3]))
+}
+
+/// Returns what every Dovecot of a comparison has, followed by these settings.
+pub(super) fn dovecot_options(pop3: SocketAddr, settings: &str) -> DovecotOptions {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let common = HIGH_PERFORMANCE.replace("PROCESSORS", &processors.to_string());
+    DovecotOptions {
+        accounts: (0..ACCOUNTS).map(account).collect(),
+        password: PASSWORD_HASH.to_owned(),
+        settings: common.replace("POP3_PORT", &pop3.port().to_string()) + settings,
+        ..DovecotOptions::default()
+    }
 }
 
 fn facteur(options: ServerOptions) -> Box<dyn Contender> {

@@ -10,7 +10,7 @@ use super::checks::{self, Report};
 use super::percentile;
 use crate::cluster::timed;
 use crate::comparison::variant::account;
-use crate::{Access, lmtp, log, mail, usage, wait};
+use crate::{Access, Server, lmtp, log, mail, usage, wait};
 
 /// The offered load in the second phase, as a multiple of the capacity.
 const LOW_LOAD: f64 = 0.5;
@@ -51,7 +51,7 @@ pub struct Options {
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(10..))]
     pub seconds: u64,
     /// The processes to throttle, in turn.
-    #[arg(long, value_delimiter = ',', default_value = "proxy,storage")]
+    #[arg(long, value_delimiter = ',', default_value = "proxy,storage,both")]
     pub bottleneck: Vec<Bottleneck>,
     /// CPU quota of the bottleneck, in thousandths of a core.
     #[arg(long, default_value_t = 150)]
@@ -71,6 +71,8 @@ pub enum Bottleneck {
     Proxy,
     /// The storage node that leads the only group, so that every check needs it.
     Storage,
+    /// The proxy, and each storage node with half of its quota, so that storage sheds load while the proxy has little time for refusals.
+    Both,
 }
 
 /// One client's attempts to check its mail, until one succeeds. The end of the benchmark may leave none.
@@ -112,10 +114,19 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
 }
 
 fn start_cluster(options: &Options, bottleneck: Bottleneck, program: &Path) -> crate::cluster::Cluster {
-    let groups = if bottleneck == Bottleneck::Proxy { "6" } else { "1" };
+    let groups = if bottleneck == Bottleneck::Storage {
+        "1"
+    } else {
+        "6"
+    };
     checks::start_apart(program, 0, Duration::from_millis(options.distance), |options| {
         options.set("storage", "groups", groups)
     })
+}
+
+fn throttle((cgroup, pid): (&Cgroup, u32)) -> Result<(), String> {
+    std::fs::write(cgroup.processes(), pid.to_string())
+        .map_err(|error| format!("failed to move a server into its cgroup: {error}"))
 }
 
 fn measure_one(
@@ -126,6 +137,9 @@ fn measure_one(
 ) -> Result<(), String> {
     // Declared before the cluster, so that it outlives its process.
     let cgroup = Cgroup::with_cpu(0, options.millicores)?;
+    let node_cgroups = (1..=3).filter(|_| bottleneck == Bottleneck::Both);
+    let node_cgroups = node_cgroups.map(|number| Cgroup::with_cpu(number, options.millicores / 2));
+    let node_cgroups = node_cgroups.collect::<Result<Vec<_>, _>>()?;
     let mut cluster = start_cluster(options, bottleneck, program);
     let leader = (bottleneck == Bottleneck::Storage).then(|| cluster.leader());
     let pid = leader
@@ -136,8 +150,8 @@ fn measure_one(
     // The first checks fill the caches.
     (0..checks::ACCOUNTS).try_for_each(|number| checks::check(access, number, Instant::now() + TIMEOUT))?;
     checks::await_idle(&cluster);
-    std::fs::write(cgroup.processes(), pid.to_string())
-        .map_err(|error| format!("failed to move a server into its cgroup: {error}"))?;
+    let nodes = node_cgroups.iter().zip(cluster.nodes.iter().map(Server::pid));
+    nodes.chain([(&cgroup, pid)]).try_for_each(throttle)?;
 
     let (now, phase) = (Instant::now(), Duration::from_secs(options.seconds));
     let start = now + phase / 3;

@@ -63,7 +63,7 @@ impl Site {
                 accounts: (0..options.accounts.into()).map(account).collect(),
                 password: PASSWORD_HASH.to_owned(),
                 settings: format!("mail_location = sdbox:{mount}/%u\nmail_fsync = always\n"),
-                script: None,
+                ..DovecotOptions::default()
             })))
         })
     }
