@@ -108,6 +108,6 @@ Examples:
 pub(crate) const MAIL: &str = "\
 Examples:
   facteur mail remove --all --since 6h --subject 'Your parcel'
-  facteur mail remove --all --since 6h --subject 'Your parcel' --expect 412 --id ticket-4711
+  facteur mail remove --all --since 6h --subject 'Your parcel' --expect 412 --id case-4711
   facteur mail remove --account anna@example.org --duplicates
-  facteur mail undo ticket-4711";
+  facteur mail undo case-4711";

@@ -87,7 +87,7 @@ pub struct RemoveArguments {
     /// Remove the messages, unless there are more than this many
     #[arg(long, value_name = "COUNT")]
     expect: Option<u64>,
-    /// Name of the removal, such as a ticket number (default: a new one, which is printed)
+    /// Name of the removal, such as a case number (default: a new one, which is printed)
     #[arg(long, requires = "expect")]
     id: Option<String>,
 }

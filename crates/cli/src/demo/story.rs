@@ -1,4 +1,4 @@
-//! The customers of a new demo, with the tickets that a help desk gets: a stolen account, a full one, and deleted mail.
+//! The customers of a new demo, with the requests that a help desk gets: a stolen account, a full one, and deleted mail.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -53,7 +53,7 @@ pub(crate) struct NewRemoval {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RemovalName {
-    #[schema(example = "ticket-4711")]
+    #[schema(example = "case-4711")]
     id: String,
 }
 

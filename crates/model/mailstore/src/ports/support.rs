@@ -29,7 +29,7 @@ pub enum AccountScope {
 port! {
     pub macro support_calls in support;
 
-    /// The operations that close a help desk's tickets. They are unavailable until an upgrade is finalized.
+    /// The operations that settle the requests to a help desk. They are unavailable until an upgrade is finalized.
     pub trait SupportAdministration: Send + Sync {
         /// Returns everything in an account that outlives its password.
         ///
