@@ -62,6 +62,12 @@ macro_rules! route {
     (changes) => { Router::for_light_read };
     (search) => { Router::for_search };
     (threads) => { Router::for_search };
+    (submit) => { Router::for_change };
+    (submit_with_content) => { Router::for_change };
+    (submit_guarded) => { Router::for_change };
+    (submit_if) => { Router::for_change };
+    (edit) => { Router::for_change };
+    (transferred) => { Router::for_change };
     ($other:ident) => { Router::for_session };
 }
 

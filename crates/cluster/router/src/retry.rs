@@ -11,8 +11,8 @@ use crate::group_gate::Subscription;
 use crate::lanes::Work;
 use crate::request_limiter::LoginStep;
 
-/// How long an outage may last before calls for another user's account no longer wait for its end. That is enough for an election. Clients
-/// send such calls between those for their own mail: Roundcube sends three for one click, and mbsync gives up after 20 seconds.
+/// How long an outage may last before reads of another user's account no longer wait for its end. That is enough for an election. Clients
+/// send such reads between those for their own mail: Roundcube sends three for one click, and mbsync gives up after 20 seconds.
 const GUEST_PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long a call is retried before it fails as unavailable.

@@ -144,6 +144,19 @@ impl Router {
         self.log_refusal(Some(caller.owner), result)
     }
 
+    /// Like [`for_session`](Self::for_session), for a change or its outcome. A guest waits as long as the owner, because a client that
+    /// repeats a change of unknown outcome may duplicate mail.
+    pub(crate) async fn for_change<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let attempts = self.attempts().of_session(caller.session);
+        let mut attempts = attempts.in_lane(Work::Command, caller.actor);
+        let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
+        self.log_refusal(Some(caller.owner), result)
+    }
+
     fn session_attempts(&self, caller: &Caller) -> Attempts {
         let attempts = self.attempts().of_session(caller.session);
         if caller.actor == caller.owner {

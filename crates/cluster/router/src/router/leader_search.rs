@@ -172,13 +172,17 @@ impl<'a> LeaderSearch<'a> {
             group,
             gate,
             place,
+            asked,
             failures,
             ..
         } = round;
         let cause = group_unavailable(group, &failures);
-        if failures
-            .iter()
-            .all(|(_, error)| shows_outage(error, self.attempts))
+        let silent = failures.iter().filter(|(_, error)| is_no_response(error));
+        let lacks_majority = silent.count() * 2 > asked.len();
+        if lacks_majority
+            || failures
+                .iter()
+                .all(|(_, error)| shows_outage(error, self.attempts))
         {
             gate.mark_down(group, cause.clone());
         }

@@ -54,7 +54,12 @@ async fn arrived(
     let end = Instant::now() + WAIT_MAX + WAIT_PER_MESSAGE * messages;
     let mut pauses = 0;
     loop {
-        match store.transferred(mailbox, begun.number).await? {
+        // The transfer has begun, and goes on whether or not its state can be read.
+        let state = store.transferred(mailbox, begun.number).await;
+        match state
+            .inspect_err(crate::status::log)
+            .map_err(|_| StoreError::OutcomeUnknown)?
+        {
             Some(TransferState::Settled(outcome)) => return Ok(outcome?),
             Some(TransferState::Waiting) if Instant::now() < end => {}
             Some(TransferState::Waiting) | None => return Err(StoreError::OutcomeUnknown),
