@@ -27,6 +27,9 @@ const TIMES: [usize; 3] = [1, 10, 100];
 /// The only machine of a simulated world.
 const MACHINE: &str = "node-1";
 
+/// A simulated node scans its tables on the runtime's threads. There must be more of those than scans, as the server has a pool for them.
+const THREADS: usize = 16;
+
 const BLOB_MEMORY: &str = "blob-memory";
 
 /// Measures an event at every size.
@@ -101,7 +104,10 @@ fn measure_events(names: &[String]) -> ExitCode {
 
 /// Runs a measurement on a multi-threaded runtime, like the server's.
 fn run(measured: impl Future<Output = Duration>) -> Duration {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(THREADS)
+        .enable_all()
+        .build();
     runtime.expect("threads").block_on(measured)
 }
 
