@@ -31,7 +31,7 @@ impl Router {
         if query.reads_messages() {
             self.for_search(caller, call).await
         } else {
-            self.for_session(caller, call).await
+            self.for_read(caller, call).await
         }
     }
 
@@ -55,19 +55,22 @@ macro_rules! forward {
     };
 }
 
-/// The function that gives a forwarded call its lane and its deadline.
+/// The function that gives a forwarded call its lane and its deadline. Reads that a guest can ask for are listed.
 #[rustfmt::skip]
 macro_rules! route {
     (mailbox_summary) => { Router::for_light_read };
     (changes) => { Router::for_light_read };
     (search) => { Router::for_search };
     (threads) => { Router::for_search };
-    (submit) => { Router::for_change };
-    (submit_with_content) => { Router::for_change };
-    (submit_guarded) => { Router::for_change };
-    (submit_if) => { Router::for_change };
-    (edit) => { Router::for_change };
-    (transferred) => { Router::for_change };
+    (mailbox_tree) => { Router::for_read };
+    (quota) => { Router::for_read };
+    (annotations) => { Router::for_read };
+    (access) => { Router::for_read };
+    (resolve_urlauth) => { Router::for_read };
+    (check_append) => { Router::for_read };
+    (snapshot) => { Router::for_read };
+    (object_changes) => { Router::for_read };
+    (read_upload) => { Router::for_read };
     ($other:ident) => { Router::for_session };
 }
 
@@ -82,8 +85,7 @@ mailstore::mail_calls!(
             let mut read = read.clone();
             read.messages.parts = self.useful_parts(caller, read.messages.parts);
             let read = &read;
-            let response =
-                self.for_session(caller, |node| async move { node.small_read(caller, read).await });
+            let response = self.for_read(caller, |node| async move { node.small_read(caller, read).await });
             Ok(response.await?.map(|mut response| {
                 let chunks = std::mem::take(&mut response.messages.content).into_iter();
                 response.messages.content = chunks

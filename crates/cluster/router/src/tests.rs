@@ -47,6 +47,18 @@ fn router_over(nodes: &[&Arc<FakeNode>], voters: usize) -> Router {
     Router::new(layout, nodes.collect::<BTreeMap<_, _>>(), options)
 }
 
+/// Returns a session of [`ID`] in the account of `owner`.
+fn caller_in(owner: AccountId) -> Caller {
+    Caller {
+        actor: ID,
+        owner,
+        session: SessionId([1; 16]),
+        token: bytes::Bytes::new(),
+        presenter: "proxy-1".into(),
+        program: None,
+    }
+}
+
 async fn create_mailbox(router: &Router) -> Result<Reply, StoreError> {
     let create = MailboxCommand::Create {
         name: MailboxName::parse("x").expect("a name"),
@@ -68,14 +80,7 @@ async fn suspend(router: &Router, is_suspended: bool) -> Result<(), StoreError> 
 /// The account used for the leader check may be deleted; the group's other watches must continue.
 #[tokio::test(start_paused = true)]
 async fn watches_end_on_leadership_loss_not_account_deletion() {
-    let caller = Caller {
-        actor: AccountId([1; 16]),
-        owner: AccountId([1; 16]),
-        session: SessionId([1; 16]),
-        token: bytes::Bytes::new(),
-        presenter: "proxy-1".into(),
-        program: None,
-    };
+    let caller = caller_in(ID);
     for (node, continues) in [
         (FakeNode::leading(), true),
         (FakeNode::following(Vec::new()), false),

@@ -42,7 +42,7 @@ impl MtaDirectory for AccountRouter {
                 .of(login)
                 .map(|_| passthrough_account_id(login.as_str()))
         };
-        match self.account_of_login(login).await?.or_else(at_backend) {
+        match self.account_of_address(login).await?.or_else(at_backend) {
             Some(account) => {
                 self.at_leader(account, |node| async move {
                     node.admit_sending(account, client, recipients, is_dry_run).await

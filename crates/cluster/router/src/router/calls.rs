@@ -132,32 +132,48 @@ impl Router {
             .await
     }
 
-    /// Like [`at_leader`](Self::at_leader), for a session, whose requests are queued fairly with those of other
-    /// sessions.
+    /// Like [`at_leader`](Self::at_leader), for a session, whose requests are queued fairly with those of other sessions. A guest
+    /// waits as long as the owner, because a client that repeats a change of unknown outcome may duplicate mail.
     pub(crate) async fn for_session<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let mut attempts = self.command_attempts(caller);
-        let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
-        self.log_refusal(Some(caller.owner), result)
+        let attempts = self.attempts().of_session(caller.session);
+        self.as_command(attempts, caller, call).await
     }
 
-    /// Like [`for_session`](Self::for_session), for a change or its outcome. A guest waits as long as the owner, because a client that
-    /// repeats a change of unknown outcome may duplicate mail.
-    pub(crate) async fn for_change<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
+    /// Like [`for_session`](Self::for_session), for a read, which a guest gives up early in an outage.
+    pub(crate) async fn for_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let attempts = self.attempts().of_session(caller.session);
+        self.as_command(self.read_attempts(caller), caller, call).await
+    }
+
+    /// Like [`for_read`](Self::for_read), for a read that is mostly quick, and so shows how busy the node is.
+    pub(crate) async fn for_light_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let mut attempts = self.read_attempts(caller);
+        attempts.is_light = true;
+        self.as_command(attempts, caller, call).await
+    }
+
+    async fn as_command<T, C, F>(&self, attempts: Attempts, caller: &Caller, call: C) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
         let mut attempts = attempts.in_lane(Work::Command, caller.actor);
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)
     }
 
-    fn session_attempts(&self, caller: &Caller) -> Attempts {
+    fn read_attempts(&self, caller: &Caller) -> Attempts {
         let attempts = self.attempts().of_session(caller.session);
         if caller.actor == caller.owner {
             attempts
@@ -166,30 +182,14 @@ impl Router {
         }
     }
 
-    fn command_attempts(&self, caller: &Caller) -> Attempts {
-        self.session_attempts(caller).in_lane(Work::Command, caller.actor)
-    }
-
-    /// Like [`for_session`](Self::for_session), for a read that is mostly quick, and so shows how busy the node is.
-    pub(crate) async fn for_light_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
-    where
-        C: Fn(Arc<dyn StorageNode>) -> F,
-        F: Future<Output = Result<T, StoreError>>,
-    {
-        let mut attempts = self.command_attempts(caller);
-        attempts.is_light = true;
-        let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
-        self.log_refusal(Some(caller.owner), result)
-    }
-
-    /// Like [`for_session`](Self::for_session), for a search, which may outlast the retry deadline.
+    /// Like [`for_read`](Self::for_read), for a search, which may outlast the retry deadline.
     pub(crate) async fn for_search<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
         let _turn = self.inner.searches.take(caller.actor).await;
-        let mut attempts = self.session_attempts(caller).with_overtime(SEARCH_TIMEOUT);
+        let mut attempts = self.read_attempts(caller).with_overtime(SEARCH_TIMEOUT);
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)
     }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use mailstore::StoreError;
-use mailstore::ids::{AccountId, MailboxId, SessionId, Uid};
-use mailstore::ports::{Caller, Mail};
+use mailstore::ids::{MailboxId, Uid};
+use mailstore::ports::Mail;
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
 use testkit::RecordedMetrics;
 
 use super::durations::durations;
 use super::fake::FakeNode;
-use super::router;
+use super::{ID, caller_in, router};
 use crate::Router;
 
 const CONTENT: &[u8] = b"abcdef";
@@ -50,14 +50,7 @@ async fn read(nodes: &[&Arc<FakeNode>]) -> (Result<Vec<u8>, StoreError>, Duratio
 
 /// Reads by ticket, and returns the result and the elapsed time.
 async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
-    let caller = Caller {
-        actor: AccountId([1; 16]),
-        owner: AccountId([1; 16]),
-        session: SessionId([1; 16]),
-        token: Bytes::new(),
-        presenter: "proxy-1".into(),
-        program: None,
-    };
+    let caller = caller_in(ID);
     let ticket = ContentTicket {
         signed: Bytes::new(),
         messages: Vec::new(),

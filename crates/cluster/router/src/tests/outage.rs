@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
-use mailstore::ids::SessionId;
-use mailstore::ports::Caller;
 use mailstore::{AccountId, GroupId, Outage, StoreError};
 use parking_lot::Mutex;
 use throttle::WaitCounts;
@@ -166,14 +164,7 @@ async fn guests_wait_for_an_election_but_not_through_a_long_outage() {
 #[tokio::test(start_paused = true)]
 async fn one_survivor_of_three_is_an_outage_that_only_changes_wait_through() {
     let router = super::router(&[(); 3].map(|()| Arc::new(FakeNode::leading())).each_ref());
-    let guest = Caller {
-        actor: AccountId([1; 16]),
-        owner: AccountId([2; 16]),
-        session: SessionId([1; 16]),
-        token: bytes::Bytes::new(),
-        presenter: "proxy-1".into(),
-        program: None,
-    };
+    let guest = super::caller_in(AccountId([2; 16]));
     let calls = AtomicUsize::new(0);
     let call = |_| async {
         let is_survivor = calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(3);
@@ -185,10 +176,10 @@ async fn one_survivor_of_three_is_an_outage_that_only_changes_wait_through() {
     };
     let began = tokio::time::Instant::now();
     for _ in 0..3 {
-        assert!(router.for_session(&guest, call).await.is_err());
+        assert!(router.for_read(&guest, call).await.is_err());
         assert_eq!(began.elapsed().as_secs(), 10);
     }
-    assert!(router.for_change(&guest, call).await.is_err());
+    assert!(router.for_session(&guest, call).await.is_err());
     assert!(began.elapsed() > Duration::from_secs(39));
 }
 

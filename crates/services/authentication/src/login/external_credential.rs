@@ -89,7 +89,7 @@ impl LoginExchange {
     /// A node that is still starting can neither look for an account nor create one.
     async fn may_have_account(&self, name: &Address) -> Result<bool, StoreError> {
         match self.authenticator.store.router() {
-            Ok(router) => Ok(router.account_of_login(name).await?.is_some()),
+            Ok(router) => Ok(router.account_of_address(name).await?.is_some()),
             Err(_) => Ok(true),
         }
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use mailstore::address::Address;
 use mailstore::name::MailboxName;
 use mailstore::namespace::split_shared;
-use mailstore::ports::Authentication;
 use mailstore::query::MailboxRef;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -80,7 +79,7 @@ impl SharedMailboxes {
             return Ok(None);
         };
         let lookup = async {
-            match user.store.router()?.account_at(&address).await? {
+            match user.store.router()?.account_of_address(&address).await? {
                 // Beyond a border, the action fails at once, as for an unknown owner.
                 Some(owner) if user.store.is_within_borders(owner, user.account).await? => {
                     Ok(Some(owner).zip(MailboxName::parse(rest).ok()))
