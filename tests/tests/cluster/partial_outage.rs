@@ -8,6 +8,7 @@ use cluster_tests::jmap::Jmap;
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
 use cluster_tests::{Imap, Program, Server, wait};
+use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use serde_json::{Value, json};
 
@@ -15,6 +16,8 @@ use super::slots::move_to_group;
 
 const READER: &str = "alice@%";
 const OWNER: &str = "bob@%";
+/// Subscribes to a mailbox whose owner has granted nothing by name.
+const SUBSCRIBER: &str = "carol@%";
 const SHARED: &str = "Other Users/bob@%/INBOX";
 
 /// Replaces `%` by a domain that is in group 1.
@@ -78,8 +81,8 @@ fn start(api: SocketAddr, jmap: SocketAddr) -> Cluster {
         }
     });
     let node = &cluster.nodes[0];
-    let [reader, owner] = [READER, OWNER].map(named);
-    for (account, group) in [(&reader, 1), (&owner, 2)] {
+    let [reader, owner, subscriber] = [READER, OWNER, SUBSCRIBER].map(named);
+    for (account, group) in [(&reader, 1), (&owner, 2), (&subscriber, 1)] {
         node.add_account(account, &cluster.access().password, &[]);
         move_to_group(node, &[account], group);
     }
@@ -117,6 +120,7 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
     reader.ok(named(&format!("SUBSCRIBE \"{SHARED}\"")));
     // The proxy keeps this login. A new one would need the group of the reader's address too.
     Jmap::connect(jmap, &named(READER)).expect("a session");
+    let mut subscriber = subscribe_to_address_in_group_2(&cluster, jmap);
     cluster.nodes[2..].iter_mut().for_each(Server::kill);
 
     let node = &cluster.nodes[0];
@@ -157,6 +161,7 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
         );
         scope.spawn(|| check_imap(&mut reader));
         scope.spawn(|| check_jmap(jmap, &owner));
+        scope.spawn(|| check_blob_is_not_absent(&mut subscriber));
         for (path, key, expected) in [
             ("domains?", "name", "%"),
             ("domains/%/accounts?order=address&", "address", READER),
@@ -230,12 +235,27 @@ fn check_jmap(address: SocketAddr, owner: &str) {
         reader.accounts
     );
     reader.mailbox("inbox").expect("an answer");
-    let blobs = json!({ "blobIds": [format!("B{}", "0".repeat(24))] });
-    let refusal = reader
-        .call("Email/parse", blobs)
-        .expect_err("the owner may have the blob");
-    assert!(refusal.to_string().contains("serverUnavailable"), "{refusal}");
+    check_blob_is_not_absent(&mut reader);
     owner.clone_into(&mut reader.account);
     let shared = reader.call("Mailbox/get", json!({}));
     assert!(format!("{shared:?}").contains("serverUnavailable"), "{shared:?}");
+}
+
+/// Returns a JMAP session that is older than the subscription, and so has never looked up the address.
+fn subscribe_to_address_in_group_2(cluster: &Cluster, jmap: SocketAddr) -> Jmap {
+    let session = Jmap::connect(jmap, &named(SUBSCRIBER)).expect("a session");
+    let mut addresses = (0..).map(|number| named(&format!("team{number}@%")));
+    let address =
+        addresses.find(|text| Address::parse(text).is_some_and(|address| address.slot().0 % 4 == 1));
+    let subscribe = format!("SUBSCRIBE \"Other Users/{}/INBOX\"", address.expect("an address"));
+    Imap::login_as(cluster.access(), &named(SUBSCRIBER)).ok(subscribe);
+    session
+}
+
+fn check_blob_is_not_absent(session: &mut Jmap) {
+    let blobs = json!({ "blobIds": [format!("B{}", "0".repeat(24))] });
+    let refusal = session
+        .call("Email/parse", blobs)
+        .expect_err("an owner may have the blob");
+    assert!(refusal.to_string().contains("serverUnavailable"), "{refusal}");
 }

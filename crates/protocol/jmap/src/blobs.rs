@@ -20,7 +20,7 @@ use crate::error::MethodError;
 use crate::ids;
 use crate::login::{Session, User};
 use crate::memory::Reservation;
-use crate::sharing::PATIENCE;
+use crate::sharing::{PATIENCE, silent_owner};
 
 /// The bytes of an upload's ID: the storage's name, its size, its time, and a MAC of those.
 const UPLOAD_FIELDS_BYTES: usize = 32 + 4 + 8;
@@ -230,25 +230,22 @@ impl User {
             return Ok(own);
         }
         let owners = Box::pin(self.owners()).await?;
-        let asked = owners.iter().map(|owner| async move {
+        let asked = owners.found.iter().map(|owner| async move {
             let guest = self.in_account(owner.account);
             let opened = timeout(PATIENCE, guest.open_email(id, part)).await;
-            opened.unwrap_or_else(|_| {
-                Err(MethodError::unavailable(
-                    "the owner of a shared mailbox does not answer",
-                ))
-            })
+            opened.unwrap_or_else(|_| Err(silent_owner()))
         });
+        let mut asked = FuturesUnordered::from_iter(asked);
         // The blob is absent only if every owner has said so.
-        let (mut asked, mut outcome) = (FuturesUnordered::from_iter(asked), Ok(None));
+        let mut failure = owners.is_partial.then(silent_owner);
         while let Some(opened) = asked.next().await {
             match opened {
                 Ok(Some(blob)) => return Ok(Some(blob)),
-                Err(error) if !error.is_no_account() => outcome = Err(error),
+                Err(error) if !error.is_no_account() => failure = Some(error),
                 Ok(None) | Err(_) => {}
             }
         }
-        outcome
+        failure.map_or(Ok(None), Err)
     }
 
     /// A draft that has just been destroyed still has its parts, which a client may attach to its successor.

@@ -144,7 +144,7 @@ impl Source {
     async fn open(&mut self, last_event: Option<&str>) -> Result<(), MethodError> {
         self.own.told = self.own.read().await?;
         self.own.last_read = None;
-        let mut owners = self.own.user.owners().await?;
+        let mut owners = self.own.user.owners().await?.found;
         owners.retain(|owner| !owner.is_public);
         self.shared = owners
             .iter()

@@ -83,7 +83,7 @@ pub(crate) async fn serve(
 /// They have only mail, and only below the mailboxes that are shared.
 async fn shared_accounts(user: &User, mut mail: Value) -> Result<Map<String, Value>, Problem> {
     mail["mayCreateTopLevelMailbox"] = false.into();
-    let accounts = Box::pin(user.owners()).await?.into_iter().map(|owner| {
+    let accounts = Box::pin(user.owners()).await?.found.into_iter().map(|owner| {
         let account = json!({
             "name": owner.name(), "isPersonal": false, "isReadOnly": owner.is_read_only, "accountCapabilities": { CORE: {}, MAIL: mail },
         });

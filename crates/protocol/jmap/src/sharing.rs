@@ -60,6 +60,14 @@ impl Owner {
     }
 }
 
+/// The accounts that share mailboxes with a user.
+#[derive(Default)]
+pub(crate) struct Owners {
+    pub(crate) found: Vec<Owner>,
+    /// Whether the lookup of an address has failed, so that there may be more.
+    pub(crate) is_partial: bool,
+}
+
 /// A user's rights and subscriptions in another account.
 pub(crate) struct Visit {
     pub(crate) rights: BTreeMap<MailboxId, Rights>,
@@ -86,6 +94,10 @@ impl Visit {
             hashes.map(|hash| u64::from_be_bytes(std::array::from_fn(|index| hash.as_bytes()[index])));
         State(numbers.fold(state.0, |state, number| state ^ number))
     }
+}
+
+pub(crate) fn silent_owner() -> MethodError {
+    MethodError::unavailable("the owner of a shared mailbox does not answer")
 }
 
 impl User {
@@ -141,9 +153,9 @@ impl User {
     }
 
     /// Returns the public account, the owners to whom the user subscribes, and then those who have granted by name.
-    pub(crate) async fn owners(&self) -> Result<Vec<Owner>, MethodError> {
+    pub(crate) async fn owners(&self) -> Result<Owners, MethodError> {
         if !self.has_shared_accounts() {
-            return Ok(Vec::new());
+            return Ok(Owners::default());
         }
         let (tree, public) = (self.tree().await?, self.service.options.public_account.as_ref());
         let subscribed = tree
@@ -154,24 +166,29 @@ impl User {
             BTreeSet::from_iter(subscribed.filter_map(|entry| Some(split_shared(&entry.name, None)?.0)));
         let addresses = public.into_iter().chain(subscribed.iter().take(OWNERS_MAX));
         let named = join_all(addresses.map(|address| self.owner_at(address))).await;
+        let is_partial = named.iter().any(Result::is_err);
         let granting = tree.sharers.iter().map(|account| Owner::unasked(*account, None));
         let mut seen = BTreeSet::from([self.account()]);
         let candidates = named
             .into_iter()
-            .flatten()
+            .filter_map(|owner| owner.ok().flatten())
             .chain(granting)
             .filter(|owner| seen.insert(owner.account));
         let candidates = Vec::from_iter(candidates.take(OWNERS_MAX + usize::from(public.is_some())));
         let asked = join_all(candidates.into_iter().map(|owner| self.confirm(owner))).await;
-        let owners = Vec::from_iter(asked.into_iter().flatten());
-        self.session.share.owners.lock().clone_from(&owners);
-        Ok(owners)
+        let found = Vec::from_iter(asked.into_iter().flatten());
+        self.session.share.owners.lock().clone_from(&found);
+        Ok(Owners { found, is_partial })
     }
 
-    async fn owner_at(&self, address: &Address) -> Option<Owner> {
+    /// Fails if the address cannot be looked up and the session does not know it.
+    async fn owner_at(&self, address: &Address) -> Result<Option<Owner>, MethodError> {
         match timeout(PATIENCE, self.service.parts.authentication.account_at(address)).await {
-            Ok(Ok(account)) => Some(Owner::unasked(account?, Some(address.clone()))),
-            _ => self.known_owner(|owner| owner.address.as_ref() == Some(address)),
+            Ok(Ok(account)) => Ok(account.map(|account| Owner::unasked(account, Some(address.clone())))),
+            _ => self
+                .known_owner(|owner| owner.address.as_ref() == Some(address))
+                .map(Some)
+                .ok_or_else(silent_owner),
         }
     }
 
