@@ -96,6 +96,35 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
+    /// Returns a mailbox without messages, created at this modification sequence and time.
+    #[must_use]
+    pub fn empty(
+        id: MailboxId,
+        name: MailboxName,
+        uid_validity: UidValidity,
+        modseq: ModSeq,
+        created: Timestamp,
+    ) -> Self {
+        Self {
+            id,
+            name,
+            uid_validity,
+            uid_next: Some(Uid::MIN),
+            highest_modseq: modseq,
+            expunge_floor: modseq,
+            first_recent_uid: Some(Uid::MIN),
+            messages: 0,
+            recent: 0,
+            unseen: 0,
+            deleted: 0,
+            size_bytes: 0,
+            special_use: SpecialUse::NONE,
+            keywords: Vec::new(),
+            created,
+            is_virtual: false,
+        }
+    }
+
     /// Returns whether its messages are stored in other mailboxes. False for deleted messages, which have left theirs.
     #[must_use]
     pub fn is_saved_search(&self) -> bool {

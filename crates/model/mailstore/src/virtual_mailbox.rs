@@ -172,7 +172,7 @@ impl SourceDelta {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Uid, UidValidity};
+    use crate::ids::UidValidity;
     use crate::time::Timestamp;
 
     fn name(text: &str) -> MailboxName {
@@ -183,22 +183,15 @@ mod tests {
         TreeEntry {
             name: name(text),
             mailbox: Some(Mailbox {
-                id: MailboxId(1),
-                name: name(text),
-                uid_validity: UidValidity::MIN,
-                uid_next: Some(Uid::MIN),
-                highest_modseq: ModSeq(1),
-                expunge_floor: ModSeq(1),
-                first_recent_uid: None,
-                messages: 0,
-                recent: 0,
-                unseen: 0,
-                deleted: 0,
-                size_bytes: 0,
                 special_use,
-                keywords: Vec::new(),
-                created: Timestamp(0),
                 is_virtual,
+                ..Mailbox::empty(
+                    MailboxId(1),
+                    name(text),
+                    UidValidity::MIN,
+                    ModSeq(1),
+                    Timestamp(0),
+                )
             }),
             subscribed: text == "INBOX",
         }

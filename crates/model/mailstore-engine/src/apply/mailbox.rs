@@ -13,7 +13,6 @@ use mailstore::limits::{
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
 use mailstore::reply::Reply;
-use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &MailboxCommand) -> Result<Reply, Abort> {
@@ -105,7 +104,7 @@ fn make_one(
     let created = counters.log_time;
     work.add_mailbox(MailboxRow::of(Mailbox {
         special_use,
-        ..empty((id, name), uid_validity, (modseq, created))
+        ..Mailbox::empty(id, name.clone(), uid_validity, modseq, created)
     }));
     rights::inherit(work, name, id)?;
     work.journal.created(id);
@@ -114,32 +113,6 @@ fn make_one(
     work.set_name(name.clone(), NameRow { mailbox, subscribed });
     work.notify(WorkEvent::Tree);
     Ok(id)
-}
-
-/// Returns an empty mailbox, created at this modification sequence and time.
-pub(super) fn empty(
-    (id, name): (MailboxId, &MailboxName),
-    uid_validity: UidValidity,
-    (modseq, created): (ModSeq, Timestamp),
-) -> Mailbox {
-    Mailbox {
-        id,
-        name: name.clone(),
-        uid_validity,
-        uid_next: Some(Uid::MIN),
-        highest_modseq: modseq,
-        expunge_floor: modseq,
-        first_recent_uid: Some(Uid::MIN),
-        messages: 0,
-        recent: 0,
-        unseen: 0,
-        deleted: 0,
-        size_bytes: 0,
-        special_use: SpecialUse::NONE,
-        keywords: Vec::new(),
-        created,
-        is_virtual: false,
-    }
 }
 
 /// Deletes a mailbox and its messages. If it has children, its name remains as a hierarchy level without a mailbox,

@@ -234,7 +234,7 @@ fn ensure_mailbox(work: &mut Workspace<'_>, modseq: ModSeq) -> Result<(), Abort>
     work.add_mailbox(MailboxRow::of(Mailbox {
         first_recent_uid: None,
         is_virtual: true,
-        ..mailbox::empty((DELETED_MAILBOX, &name), uid_validity, (modseq, created))
+        ..Mailbox::empty(DELETED_MAILBOX, name, uid_validity, modseq, created)
     }));
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join;
 use futures::{StreamExt, stream};
 use mailstore::address::Address;
-use mailstore::mailbox::{Mailbox, SpecialUse};
+use mailstore::mailbox::Mailbox;
 use mailstore::name::{MailboxName, SEPARATOR};
 use mailstore::query::{MailboxTree, TreeEntry};
 use mailstore::rights::{AccountAccess, MailboxAccess, Rights};
@@ -243,24 +243,7 @@ async fn public_account(services: &Services) -> Result<Option<AccountId>, StoreE
 
 /// Returns a stand-in of which only the name may be shown.
 fn unknown_mailbox(name: MailboxName) -> Mailbox {
-    Mailbox {
-        id: MailboxId(0),
-        name,
-        uid_validity: UidValidity::MIN,
-        uid_next: None,
-        highest_modseq: ModSeq::ZERO,
-        expunge_floor: ModSeq::ZERO,
-        first_recent_uid: None,
-        messages: 0,
-        recent: 0,
-        unseen: 0,
-        deleted: 0,
-        size_bytes: 0,
-        special_use: SpecialUse::NONE,
-        keywords: Vec::new(),
-        created: Timestamp(0),
-        is_virtual: false,
-    }
+    Mailbox::empty(MailboxId(0), name, UidValidity::MIN, ModSeq::ZERO, Timestamp(0))
 }
 
 /// Resolves an address to its account.

@@ -158,24 +158,13 @@ mod tests {
     }
 
     fn mailbox(name: MailboxName) -> Mailbox {
-        Mailbox {
-            id: MailboxId(1),
+        Mailbox::empty(
+            MailboxId(1),
             name,
-            uid_validity: UidValidity::new(1).unwrap(),
-            uid_next: None,
-            highest_modseq: ModSeq(1),
-            expunge_floor: ModSeq(1),
-            first_recent_uid: None,
-            messages: 0,
-            recent: 0,
-            unseen: 0,
-            deleted: 0,
-            size_bytes: 0,
-            special_use: SpecialUse::NONE,
-            keywords: Vec::new(),
-            created: mailstore::time::Timestamp(0),
-            is_virtual: false,
-        }
+            UidValidity::MIN,
+            ModSeq(1),
+            mailstore::time::Timestamp(0),
+        )
     }
 
     /// Lists `pattern` and writes each name with `-` (no mailbox), `!` (subscribed), `+` (children),

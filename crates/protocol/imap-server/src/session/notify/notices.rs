@@ -267,23 +267,13 @@ mod tests {
     }
 
     fn mailbox(id: u32, text: &str, messages: u32, modseq: u64) -> Mailbox {
+        let uid_validity = UidValidity::new(id).expect("not zero");
         Mailbox {
-            id: MailboxId(id),
-            name: name(text),
-            uid_validity: UidValidity::new(id).expect("not zero"),
             uid_next: Uid::new(messages + 1),
             highest_modseq: ModSeq(modseq),
-            expunge_floor: ModSeq(1),
-            first_recent_uid: None,
             messages,
-            recent: 0,
             unseen: messages,
-            deleted: 0,
-            size_bytes: 0,
-            special_use: SpecialUse::NONE,
-            keywords: Vec::new(),
-            created: Timestamp(0),
-            is_virtual: false,
+            ..Mailbox::empty(MailboxId(id), name(text), uid_validity, ModSeq(1), Timestamp(0))
         }
     }
 
