@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sharing_fixture::{ADA, ImapClient, TwoUsers, adas};
+use crate::sharing_fixture::{ADA, ImapClient, PROXY, TwoUsers, adas};
 use crate::support::PASSWORD;
 
 /// RFC 4314 §4: for each command, this right is both necessary and sufficient.
@@ -37,6 +37,31 @@ async fn every_command_requires_its_right() {
         two.grant(&mailbox, &format!("l{right}")).await;
         two.bob.ok(&command).await;
     }
+}
+
+/// A begun transfer goes on, so a client that is told to try again would copy twice.
+#[tokio::test(start_paused = true)]
+async fn outage_during_a_copy_to_another_account_is_an_unknown_outcome() {
+    let mut two = TwoUsers::new(22).await;
+    two.grant("Work", "lri").await;
+    two.bob.append("INBOX", &[""]).await;
+    two.bob.ok("SELECT INBOX").await;
+    // Nothing carries the transfer now, so the command still waits when the outage begins.
+    two.maintenance.shutdown().await;
+    let outage = async {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        for node in two.world.names() {
+            two.world.network.cut(PROXY, node);
+        }
+    };
+    let copy = format!("COPY 1 {}", adas("Work"));
+    let began = tokio::time::Instant::now();
+    let ((_, answer), ()) = tokio::join!(two.bob.ask(&copy), outage);
+    assert_eq!(answer, "NO [UNAVAILABLE] The outcome of the command is unknown");
+    assert!(
+        began.elapsed() < Duration::from_secs(60),
+        "the outage ends the wait"
+    );
 }
 
 /// Scripts send and file as the mailbox's owner, so no other user may run or select them, whatever their rights.

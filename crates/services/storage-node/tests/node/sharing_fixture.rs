@@ -133,7 +133,7 @@ pub(crate) struct TwoUsers {
     /// Bob's address.
     pub(crate) user: String,
     /// The nodes' maintenance tasks.
-    _maintenance: JoinSet<()>,
+    pub(crate) maintenance: JoinSet<()>,
 }
 
 /// Returns the name under which other users see a mailbox of Ada's.
@@ -176,7 +176,7 @@ impl TwoUsers {
             ada,
             bob,
             user,
-            _maintenance: maintenance,
+            maintenance,
         }
     }
 
