@@ -80,8 +80,7 @@ impl<'a> Runs<'a> {
 
     /// Measures the throughput of `workers` for one run and returns them.
     pub async fn throughput<W: Worker>(&mut self, workers: Vec<W>) -> anyhow::Result<Vec<W>> {
-        self.settled_cpu_times().await?;
-        let used = self.target.processes.cpu_times();
+        let used = self.settled_cpu_times().await?;
         let serial = self.target.processes.serial_times();
         let duration = Duration::from_secs_f64(self.target.arguments.seconds);
         let (start, idle) = (Instant::now(), idle_time());
@@ -120,9 +119,10 @@ impl<'a> Runs<'a> {
 
     /// Returns the server's CPU times, with `--until-idle` once it is idle.
     async fn settled_cpu_times(&self) -> anyhow::Result<Vec<Duration>> {
-        match self.target.arguments.until_idle {
-            true => self.target.processes.cpu_times_once_idle().await,
-            false => Ok(self.target.processes.cpu_times()),
+        if self.target.arguments.until_idle {
+            self.target.processes.cpu_times_once_idle().await
+        } else {
+            Ok(self.target.processes.cpu_times())
         }
     }
 

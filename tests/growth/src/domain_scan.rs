@@ -5,11 +5,9 @@ use std::time::Duration;
 use cluster_tests::server::PASSWORD;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::StoreError;
-use mailstore::address::Address;
 use mailstore::domain::DomainName;
-use mailstore::login::LoginRules;
-use mailstore::ports::{AccountAdd, Administration, SecretChange};
-use simulation::{World, WorldOptions};
+use mailstore::ports::Administration;
+use simulation::{World, WorldOptions, add_account};
 use tokio::time::Instant;
 
 use crate::{MACHINE, Row, TIMES, run};
@@ -44,14 +42,7 @@ async fn scan(accounts: usize) -> Duration {
     began.elapsed()
 }
 
-/// All sign-ups share one router. Each new one would follow the topology until the world ends.
 pub async fn add(router: &impl Administration, number: usize) -> Result<(), StoreError> {
-    let add = AccountAdd {
-        address: Address::parse(&format!("user{number}@example.org")).expect("an address"),
-        secret: SecretChange::password(PASSWORD),
-        limits: None,
-        login_rules: LoginRules::default(),
-        idempotency_key: None,
-    };
-    router.account_add(add).await.map(drop)
+    let address = format!("user{number}@example.org");
+    add_account(router, &address, PASSWORD).await.map(drop)
 }

@@ -72,7 +72,7 @@ pub use random::Random;
 pub use reports::three_nodes;
 pub use run::{Outcome, RunOptions, run};
 pub use script::Script;
-pub use session::{PROXY, Session, log_in, login_request};
+pub use session::{PROXY, Session, add_account, log_in, login_request};
 pub use sieve_options::sieve_options;
 pub use sites::SECOND_SITE;
 pub use slow_disk::SlowDisk;

@@ -6,17 +6,20 @@ use std::sync::Arc;
 use accounts::AccountRouter;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use mailstore::address::Address;
 use mailstore::command::{Command, MailboxCommand, MessageCommand};
 use mailstore::flags::NamedFlags;
+use mailstore::login::LoginRules;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::name::MailboxName;
 use mailstore::ports::{
-    Authentication, Caller, ChannelBinding, Login, LoginFailure, LoginRequest, Mail, SaslOutcome, StoredBlob,
+    AccountAdd, Administration, Authentication, Caller, ChannelBinding, Login, LoginFailure, LoginRequest,
+    Mail, SaslOutcome, SecretChange, StoredBlob,
 };
 use mailstore::query::{ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MessageParts};
 use mailstore::reply::Appended;
 use mailstore::time::InternalDate;
-use mailstore::{BlobId, MailboxId, ModSeq, Reply, RequestId, StoreError, Uid, UidSet};
+use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Reply, RequestId, StoreError, Uid, UidSet};
 use replicas::Environment;
 
 use crate::environment::SimEnvironment;
@@ -45,6 +48,25 @@ pub fn login_request(user: &str, mechanism: &str) -> LoginRequest {
         default_backend: None,
         program: None,
     }
+}
+
+/// Creates an account with a password and the default mailboxes.
+///
+/// # Errors
+/// Those of [`Administration::account_add`].
+pub async fn add_account(
+    router: &impl Administration,
+    address: &str,
+    password: &str,
+) -> Result<AccountId, StoreError> {
+    let add = AccountAdd {
+        address: Address::parse(address).expect("invariant: an address"),
+        secret: SecretChange::password(password),
+        limits: None,
+        login_rules: LoginRules::default(),
+        idempotency_key: None,
+    };
+    router.account_add(add).await
 }
 
 /// Logs in with PLAIN.

@@ -9,12 +9,10 @@ use std::time::Duration;
 
 use accounts::{AccountDefaults, AccountRouter};
 use mailstore::account::QuotaLimits;
-use mailstore::address::Address;
 use mailstore::ids::{GroupId, SLOT_COUNT, Slot};
-use mailstore::login::LoginRules;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
-use mailstore::ports::{AccountAdd, Administration, SecretChange, StorageNode};
+use mailstore::ports::StorageNode;
 use mailstore::webhook::EventKind;
 use mailstore::{AccountId, StoreError};
 use parking_lot::Mutex;
@@ -38,7 +36,7 @@ use crate::network::Network;
 use crate::proxies::{self, Proxies};
 use crate::random::Random;
 use crate::remote::RemoteNode;
-use crate::session::{PROXY, Session, log_in};
+use crate::session::{PROXY, Session, add_account, log_in};
 use crate::slow_disk::SlowDisk;
 use crate::topology::{access, first_placement, follow, govern};
 
@@ -485,19 +483,12 @@ impl World {
         done.expect("maintenance runs until it is cancelled")
     }
 
-    /// Creates an account with a password and the default mailboxes.
+    /// Creates an account through a new router, which follows the topology until the world ends. For many, use [`add_account`].
     ///
     /// # Errors
-    /// Those of [`Administration::account_add`].
+    /// As [`add_account`].
     pub async fn add_account(&self, address: &str, password: &str) -> Result<AccountId, StoreError> {
-        let add = AccountAdd {
-            address: Address::parse(address).expect("invariant: an address"),
-            secret: SecretChange::password(password),
-            limits: None,
-            login_rules: LoginRules::default(),
-            idempotency_key: None,
-        };
-        self.router().account_add(add).await
+        add_account(&self.router(), address, password).await
     }
 
     /// Logs in with a password that is known to be correct.
