@@ -38,7 +38,7 @@ pub fn run(arguments: &SettingsArguments, kept: &RangeInclusive<u64>, build: &Bu
     );
     Err(Failure::new(Exit::Config, line).advise(
         "keep the present count, or first run `facteur node decommission NAME --reuse-name` for each of them",
-    ).advise("after a refused rollback, Helm stays in pending-rollback and refuses upgrades; to keep the nodes, run `helm rollback` to the failed revision"))
+    ).advise("if this refused a rollback by Helm, the release stays in pending-rollback and refuses upgrades; to keep the nodes, run `helm rollback` to the failed revision"))
 }
 
 fn ask(settings: Settings, build: &Build) -> Result<std::sync::Arc<Topology>, Failure> {
