@@ -88,12 +88,15 @@ def test_storage_outage_burns_login_budget(running: Trial) -> None:
 
 
 def test_slow_commands_burn_latency_budget(running: Trial) -> None:
-    """A slow disk would not suffice, because the other two nodes form a quorum."""
-    running.faults.lose_packets(40)
+    """The quorum needs the slow disk, so that every write takes over a second, whichever node leads."""
+    demo = running.watched.demo
+    demo.signal("storage-3", signal.SIGSTOP)
+    running.faults.slow_disk(1100)
     try:
         running.watched.prometheus.wait_for_alert("CommandLatencyBurn", FIRE_SECONDS)
     finally:
-        running.faults.lose_nothing()
+        running.faults.quick_disk()
+        demo.signal("storage-3", signal.SIGCONT)
 
 
 def test_repeated_pauses_fire_election_storm(running: Trial) -> None:
