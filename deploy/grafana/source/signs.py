@@ -62,7 +62,9 @@ SIGNS = (
     Sign(
         "groups without a known leader",
         "instance",
-        f"sum by ({PROCESS}) ({live('facteur_groups_without_leader')}) > 0",
+        # A healthy node that takes a group over knows no leader for a moment.
+        f"sum by ({PROCESS}) (min_over_time(facteur_groups_without_leader{{$cluster}}[$__rate_interval])"
+        f" and {live('facteur_groups_without_leader')}) > 0",
     ),
     Sign(
         "corrupt message bodies",
