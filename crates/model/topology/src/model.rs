@@ -80,7 +80,8 @@ impl FeatureLevel {
     /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, ordered lists of accounts, and
     /// replicated kicks.
     pub const CONSOLE: Self = Self::PLACEMENT;
-    /// Adds slot moves that copy only the changed rows, and splits that give up a slot or their new group.
+    /// Adds slot moves that copy only the changed rows, and splits that give up a slot or their new group. It is the level
+    /// of version 0.5.0.
     pub const UNATTENDED_SPLITS: Self = Self(15);
     /// Also adds tickets of the console that carry the time of their login and follow the identity source, and restores that end
     /// all earlier logins.
@@ -90,8 +91,8 @@ impl FeatureLevel {
     pub const DOUBTS: Self = Self::UNATTENDED_SPLITS;
     /// JMAP reads and edits the mailboxes that other accounts share.
     pub const SHARED_EMAILS: Self = Self::UNATTENDED_SPLITS;
-    /// The highest level that this version supports. It is the level of version 0.5.0.
-    pub const NEWEST: Self = Self::UNATTENDED_SPLITS;
+    /// The highest level that this version supports. It is the level of version 0.6.0.
+    pub const NEWEST: Self = Self(16);
 }
 
 /// The nodes, groups and slots of a cluster.
