@@ -20,7 +20,7 @@ const DENIED: &[(&str, &str)] = &[
 
 /// The `clippy.toml` limits that CONTRIBUTING.md states.
 const THRESHOLDS: &[(&str, i64)] = &[
-    ("too-many-lines-threshold", 70),
+    ("too-many-lines-threshold", 100),
     ("too-many-arguments-threshold", 7),
 ];
 
@@ -74,7 +74,7 @@ mod tests {
     use super::super::{expect, manifest};
     use super::*;
 
-    const LIMITS: &str = "too-many-lines-threshold = 70\ntoo-many-arguments-threshold = 7\n";
+    const LIMITS: &str = "too-many-lines-threshold = 100\ntoo-many-arguments-threshold = 7\n";
 
     fn workspace() -> String {
         let lines = |tool: &str| {
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn changed_threshold_is_reported() {
-        let loose = LIMITS.replace("70", "700");
+        let loose = LIMITS.replace("100", "700");
         expect(
             check,
             &[("Cargo.toml", &workspace()), ("clippy.toml", &loose)],

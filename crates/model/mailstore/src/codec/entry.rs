@@ -150,10 +150,6 @@ impl TryFrom<proto::Command> for Command {
 impl TryFrom<Kind> for Command {
     type Error = DecodeError;
 
-    #[expect(
-        clippy::too_many_lines,
-        reason = "a table with one row for each kind of entry"
-    )]
     fn try_from(kind: Kind) -> Result<Self, DecodeError> {
         let at = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
             account_id(id).map(command).map(Self::Address)

@@ -208,7 +208,6 @@ impl Capability {
     }
 
     /// Returns the name, including the `=` that precedes a variable parameter.
-    #[expect(clippy::too_many_lines, reason = "a table with one line per capability")]
     fn name(self) -> &'static str {
         match self {
             Self::Imap4Rev1 => "IMAP4rev1",
