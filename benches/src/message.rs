@@ -193,9 +193,10 @@ fn header(text: &mut String, random: &mut Random, (seed, number): (u64, usize), 
 /// Returns the References field, listing the ancestors from the thread root (RFC 5322 §3.6.4).
 fn references(ids: impl Iterator<Item = String>) -> String {
     let ids: Vec<String> = ids.collect();
-    match ids.is_empty() {
-        true => String::new(),
-        false => format!("References: {}\r\n", ids.join("\r\n ")),
+    if ids.is_empty() {
+        String::new()
+    } else {
+        format!("References: {}\r\n", ids.join("\r\n "))
     }
 }
 
@@ -205,9 +206,10 @@ fn references(ids: impl Iterator<Item = String>) -> String {
 pub fn tangled(number: usize) -> Vec<u8> {
     let id = |step: usize| format!("<{step}@thread.example>");
     let step = number / 2;
-    let (own, above) = match number.is_multiple_of(2) {
-        true => (format!("<{step}.aside@thread.example>"), step..step + 1),
-        false => (id(step), step.saturating_sub(TANGLED_REFERENCES)..step),
+    let (own, above) = if number.is_multiple_of(2) {
+        (format!("<{step}.aside@thread.example>"), step..step + 1)
+    } else {
+        (id(step), step.saturating_sub(TANGLED_REFERENCES)..step)
     };
     let (sender, references) = (correspondent(number), references(above.map(id)));
     format!(

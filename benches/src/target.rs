@@ -104,9 +104,10 @@ impl Target {
     }
 
     pub fn message_bytes(&self, number: usize) -> usize {
-        match self.arguments.size_mix {
-            true => mixed_bytes(number),
-            false => self.arguments.message_bytes,
+        if self.arguments.size_mix {
+            mixed_bytes(number)
+        } else {
+            self.arguments.message_bytes
         }
     }
 

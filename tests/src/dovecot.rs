@@ -262,9 +262,10 @@ fn rights() -> String {
 fn users(scratch: &Scratch, options: &DovecotOptions) -> String {
     let base = scratch.path().display();
     let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
-    let (uid, gid) = match uid.is_root() {
-        true => (NOBODY, NOBODY),
-        false => (uid.as_raw(), gid.as_raw()),
+    let (uid, gid) = if uid.is_root() {
+        (NOBODY, NOBODY)
+    } else {
+        (uid.as_raw(), gid.as_raw())
     };
     let password = &options.password;
     let user = |name: &String| format!("{name}:{password}:{uid}:{gid}::{base}/mail/{name}::\n");

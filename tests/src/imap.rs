@@ -259,9 +259,10 @@ impl Imap {
             transcript: Vec::new(),
         };
         let greeting = client.read_response(wait::LIMIT)?;
-        match greeting.starts_with(b"* OK") {
-            true => Ok(client),
-            false => Err(io::Error::other(String::from_utf8_lossy(&greeting).into_owned())),
+        if greeting.starts_with(b"* OK") {
+            Ok(client)
+        } else {
+            Err(io::Error::other(String::from_utf8_lossy(&greeting).into_owned()))
         }
     }
 

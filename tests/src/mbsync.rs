@@ -135,9 +135,10 @@ pub fn snapshot(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     while let Some(folder) = open.pop() {
         for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
             let path = entry.path();
-            match path.is_dir() {
-                true => open.push(path),
-                false => drop(files.insert(path.clone(), std::fs::read(&path).unwrap_or_default())),
+            if path.is_dir() {
+                open.push(path);
+            } else {
+                drop(files.insert(path.clone(), std::fs::read(&path).unwrap_or_default()));
             }
         }
     }

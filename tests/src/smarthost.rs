@@ -119,13 +119,12 @@ impl Smarthost {
                     stream.write_all(b"354 Send it\r\n")?;
                     let content = read_content(&mut lines)?;
                     let mut state = self.state();
-                    match refuses_content || state.is_down {
-                        true => "554 5.7.1 Refused",
-                        false => {
-                            let recipients = std::mem::take(&mut recipients);
-                            state.accepted.push(AcceptedMail { recipients, content });
-                            "250 2.0.0 Accepted"
-                        }
+                    if refuses_content || state.is_down {
+                        "554 5.7.1 Refused"
+                    } else {
+                        let recipients = std::mem::take(&mut recipients);
+                        state.accepted.push(AcceptedMail { recipients, content });
+                        "250 2.0.0 Accepted"
                     }
                 }
                 _ if names(UNKNOWN) => "550 5.1.1 No such user",

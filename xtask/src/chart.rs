@@ -129,13 +129,14 @@ fn json_kind(option: &settings::OptionInfo) -> String {
         _ => (option.form.as_str(), ""),
     };
     if let Some(words) = form.strip_prefix("one of ") {
-        return match words.contains(|c: char| c.is_ascii_digit()) {
+        return if words.contains(|c: char| c.is_ascii_digit()) {
             // Helm's validator treats 1.2 and "1.2" as equal, so it rejects an enum with both.
-            true => format!(
+            format!(
                 "{{\"type\": [\"string\", \"number\"], \"pattern\": \"^({})$\"}}",
                 words.replace('"', "").replace('.', "[.]").replace(", ", "|")
-            ),
-            false => format!("{{\"enum\": [{words}]}}"),
+            )
+        } else {
+            format!("{{\"enum\": [{words}]}}")
         };
     }
     let measured = |units: &str| {
@@ -248,9 +249,10 @@ fn flow(block: &[&str]) -> String {
         });
     }
     let parts_shown = parts.join(", ");
-    match block.first().is_some_and(|line| line.trim().starts_with("- ")) {
-        true => format!("[{parts_shown}]"),
-        false => format!("{{{parts_shown}}}"),
+    if block.first().is_some_and(|line| line.trim().starts_with("- ")) {
+        format!("[{parts_shown}]")
+    } else {
+        format!("{{{parts_shown}}}")
     }
 }
 

@@ -113,9 +113,10 @@ impl prost_build::ServiceGenerator for MethodDescriptors {
     fn generate(&mut self, service: prost_build::Service, code: &mut String) {
         let payload = |message: &str, is_stream| {
             let module = if message.starts_with("::") { "" } else { "super::" };
-            match is_stream {
-                true => format!("crate::call::Streamed<{module}{message}>"),
-                false => format!("{module}{message}"),
+            if is_stream {
+                format!("crate::call::Streamed<{module}{message}>")
+            } else {
+                format!("{module}{message}")
             }
         };
         service.comments.append_with_indent(0, code);

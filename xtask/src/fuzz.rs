@@ -44,13 +44,14 @@ pub fn all_targets(root: &Path) -> Result<()> {
             failed.push(format!("{name}: {error:#}"));
         }
     }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => bail!(
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        bail!(
             "{}\nthe failing inputs are in {}",
             failed.join("\n"),
             directory.display()
-        ),
+        )
     }
 }
 

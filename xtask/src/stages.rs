@@ -104,9 +104,10 @@ pub fn summarise(outcomes: Vec<Outcome>) -> Result<()> {
         outcome.summary.iter().for_each(|line| run::say(line));
         failures.extend(outcome.result.err().map(|error| format!("{error:#}")));
     }
-    match failures.is_empty() {
-        true => Ok(()),
-        false => bail!("{}", failures.join("\n")),
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        bail!("{}", failures.join("\n"))
     }
 }
 

@@ -318,12 +318,13 @@ fn require_programs() -> Result<()> {
         .copied()
         .filter(|program| !run::exists(program))
         .collect();
-    match missing.is_empty() {
-        true => Ok(()),
-        false => bail!(
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        bail!(
             "tests need {}: run `bash .ci/install` as root",
             missing.join(", ")
-        ),
+        )
     }
 }
 

@@ -57,9 +57,10 @@ pub fn lint(root: &Path) -> Result<()> {
         }
     })
     .unwrap_or_else(|error| counts.push(format!("{error:#}")));
-    match counts.is_empty() {
-        true => Ok(()),
-        false => bail!("{}", counts.join("\n")),
+    if counts.is_empty() {
+        Ok(())
+    } else {
+        bail!("{}", counts.join("\n"))
     }
 }
 

@@ -154,9 +154,10 @@ pub fn check(root: &Path, commit: &str) -> Result<()> {
         &["rev-parse", "--verify", &format!("{commit}^{{commit}}")],
     )?;
     lint(root)?;
-    match suites::has_system_packages(root) {
-        true => suites::pages(root)?,
-        false => say("left out: the commands of the manual and the runbooks, which need `bash .ci/install`"),
+    if suites::has_system_packages(root) {
+        suites::pages(root)?;
+    } else {
+        say("left out: the commands of the manual and the runbooks, which need `bash .ci/install`");
     }
     suites::changed_since(root, commit)
 }
@@ -175,9 +176,10 @@ fn run_steps<'a>(root: &Path, steps: impl Iterator<Item = &'a Step>) -> Result<(
         }
     }
     say(&format!("\n{}", report.join("\n")));
-    match failed.is_empty() {
-        true => Ok(()),
-        false => bail!("failed:\n{}", failed.join("\n")),
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        bail!("failed:\n{}", failed.join("\n"))
     }
 }
 

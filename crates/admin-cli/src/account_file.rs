@@ -147,9 +147,10 @@ struct Switch {
 /// Parses an account file.
 pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, AccountFileError> {
     let text::Text { text, guessed } = text::decode(bytes, options.encoding)?;
-    let (mut lines, ignored_columns) = match passwd::is_passwd_file(&text) {
-        true => (passwd::read(&text, options), Vec::new()),
-        false => table::read(&text, options)?,
+    let (mut lines, ignored_columns) = if passwd::is_passwd_file(&text) {
+        (passwd::read(&text, options), Vec::new())
+    } else {
+        table::read(&text, options)?
     };
     if lines.is_empty() {
         return Err(AccountFileError::Empty);

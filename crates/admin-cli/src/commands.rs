@@ -47,12 +47,11 @@ use crate::error::CliError;
 
 /// Reads a file, or standard input for `-`.
 fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
-    let content = match file == Path::new("-") {
-        true => {
-            let mut content = Vec::new();
-            console.input.read_to_end(&mut content).map(|_| content)
-        }
-        false => std::fs::read(file),
+    let content = if file == Path::new("-") {
+        let mut content = Vec::new();
+        console.input.read_to_end(&mut content).map(|_| content)
+    } else {
+        std::fs::read(file)
     };
     content.map_err(|source| CliError::File {
         path: file.to_owned(),

@@ -436,12 +436,13 @@ fn mailbox_name(text: &str) -> Result<MailboxName, String> {
 fn host_name(text: &str) -> Result<String, String> {
     let name = text.to_ascii_lowercase();
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
-    match is_address || name.parse::<tls::NodeName>().is_ok() {
-        true => Ok(name),
-        false => Err(
+    if is_address || name.parse::<tls::NodeName>().is_ok() {
+        Ok(name)
+    } else {
+        Err(
             "expected a host name, such as mail.example.org or xn--bcher-kva.example, or an IP address"
                 .to_owned(),
-        ),
+        )
     }
 }
 

@@ -104,12 +104,13 @@ pub fn read_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure>
 /// Fails if the file cannot be read, or is empty.
 pub fn read_required_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure> {
     let secret = read_secret(option, file)?;
-    match secret.expose().is_empty() {
-        true => Err(Failure::new(
+    if secret.expose().is_empty() {
+        Err(Failure::new(
             Exit::Config,
             format!("settings: `{option}` ({}): the file is empty", file.display()),
-        )),
-        false => Ok(secret),
+        ))
+    } else {
+        Ok(secret)
     }
 }
 

@@ -78,10 +78,11 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
     options::check(&settings)?;
     let runtime = runtime(&settings)?;
     let outcome = runtime.block_on(Box::pin(serve_with(inputs, settings)));
-    match outcome.is_ok() {
-        true => runtime.shutdown_timeout(BLOCKING_SHUTDOWN_TIMEOUT),
+    if outcome.is_ok() {
+        runtime.shutdown_timeout(BLOCKING_SHUTDOWN_TIMEOUT);
+    } else {
         // Nothing was stopped in order. A task on a thread of its own panics if it uses a timer of a runtime that shuts down.
-        false => std::mem::forget(runtime),
+        std::mem::forget(runtime);
     }
     observability::flush_log();
     outcome.map_err(|failure| {

@@ -37,9 +37,10 @@ impl FormatVersion for NextFormatVersion {
 
     fn encode_entry(&self, entry: &Entry, level: FeatureLevel) -> Bytes {
         let known = CurrentFormatVersion.encode_entry(entry, level);
-        match level >= LEVEL {
-            true => to_next_format(entry, known),
-            false => known,
+        if level >= LEVEL {
+            to_next_format(entry, known)
+        } else {
+            known
         }
     }
 

@@ -31,9 +31,10 @@ fn main() -> ExitCode {
 
 fn conclude(summary: &str, is_clean: bool) -> ExitCode {
     say(summary);
-    match is_clean {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if is_clean {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 

@@ -87,9 +87,10 @@ fn main() -> ExitCode {
 fn options(arguments: &Arguments) -> Options {
     let options = Options {
         load: load(),
-        chosen: match arguments.write_path && arguments.rows.is_empty() {
-            true => rows::WRITE_PATH.map(str::to_owned).into(),
-            false => arguments.rows.clone(),
+        chosen: if arguments.write_path && arguments.rows.is_empty() {
+            rows::WRITE_PATH.map(str::to_owned).into()
+        } else {
+            arguments.rows.clone()
         },
         side_by_side: arguments.write_path,
         runs: arguments.runs.max(1),
@@ -99,14 +100,15 @@ fn options(arguments: &Arguments) -> Options {
         baseline: arguments.baseline.clone(),
         over: interrupt_flag(),
     };
-    match arguments.quick {
-        true => Options {
+    if arguments.quick {
+        Options {
             runs: 1,
             seconds: 0.5,
             divisor: 10,
             ..options
-        },
-        false => options,
+        }
+    } else {
+        options
     }
 }
 

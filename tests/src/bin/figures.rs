@@ -66,9 +66,10 @@ fn measure_named(names: &[String]) -> Result<(), String> {
         "telemetry",
         "fairness",
     ];
-    let chosen: Vec<&str> = match names.is_empty() {
-        true => all.to_vec(),
-        false => names.iter().map(String::as_str).collect(),
+    let chosen: Vec<&str> = if names.is_empty() {
+        all.to_vec()
+    } else {
+        names.iter().map(String::as_str).collect()
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(

@@ -158,9 +158,10 @@ impl Client {
         let response = tag.and_then(|tag| {
             loop {
                 let now = self.journal.now();
-                let left = match done {
-                    true => wait::LIMIT,
-                    false => Duration::from_micros(end.saturating_sub(now).max(1000)),
+                let left = if done {
+                    wait::LIMIT
+                } else {
+                    Duration::from_micros(end.saturating_sub(now).max(1000))
                 };
                 match self.read_response(left) {
                     Ok(line) => {

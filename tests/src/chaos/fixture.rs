@@ -151,9 +151,10 @@ fn adjust(party: Party, options: ServerOptions, patient: bool) -> ServerOptions 
         Party::Node(_) => options.set("storage", "groups", "4"),
         Party::Proxy(_) | Party::Clients => options,
     };
-    match patient {
-        true => options.slow_elections(),
-        false => options,
+    if patient {
+        options.slow_elections()
+    } else {
+        options
     }
 }
 

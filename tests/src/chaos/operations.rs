@@ -33,9 +33,10 @@ impl Worker {
 
     pub fn append_to(&mut self, name: &str, moved_only: bool) -> Option<()> {
         let message = self.new_message(moved_only);
-        let flags = match self.random.random_bool(0.3) {
-            true => vec![self.any_flag()],
-            false => Vec::new(),
+        let flags = if self.random.random_bool(0.3) {
+            vec![self.any_flag()]
+        } else {
+            Vec::new()
         };
         let head = format!(
             "APPEND {name} ({}) {{{}+}}\r\n",
@@ -118,9 +119,10 @@ impl Worker {
             return self.fetch();
         };
         let flag = self.any_flag();
-        let change = match flags.contains(&flag) {
-            true => FlagChange::Remove,
-            false => FlagChange::Add,
+        let change = if flags.contains(&flag) {
+            FlagChange::Remove
+        } else {
+            FlagChange::Add
         };
         let wire = format!(
             "UID STORE {uid} (UNCHANGEDSINCE {modseq}) {}FLAGS ({flag})",

@@ -124,9 +124,10 @@ impl Worker {
         self.cold.mailboxes.remove(at);
         // Without a response it may have either name, so it is abandoned.
         let reply = self.client.run(command, format!("RENAME {from} {to}"))?;
-        match reply.is_ok() {
-            true => self.cold.mailboxes.push((to, validity)),
-            false => self.cold.mailboxes.push((from, validity)),
+        if reply.is_ok() {
+            self.cold.mailboxes.push((to, validity));
+        } else {
+            self.cold.mailboxes.push((from, validity));
         }
         self.query_validity()
     }

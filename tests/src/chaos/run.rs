@@ -163,12 +163,11 @@ impl Chaos {
                 scope.spawn(move || watch(watcher, mailbox, &journal));
             }
             let _rest = PauseGuard(&journal);
-            match faults {
-                true => inject_faults(stage, &journal, random, end),
-                false => {
-                    while journal.now() < end {
-                        std::thread::sleep(Duration::from_millis(50));
-                    }
+            if faults {
+                inject_faults(stage, &journal, random, end)
+            } else {
+                while journal.now() < end {
+                    std::thread::sleep(Duration::from_millis(50));
                 }
             }
         });

@@ -96,8 +96,9 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
 
 /// Gives every second node of a test's cluster the engine fjall; the test's name decides which.
 fn with_engine(options: ServerOptions, node: usize) -> ServerOptions {
-    match test_name().is_some_and(|name| (name.len() + node).is_multiple_of(2)) {
-        true => options.set("storage", "engine", "\"fjall\""),
-        false => options,
+    if test_name().is_some_and(|name| (name.len() + node).is_multiple_of(2)) {
+        options.set("storage", "engine", "\"fjall\"")
+    } else {
+        options
     }
 }

@@ -38,9 +38,10 @@ pub struct RunSpec<'a> {
 impl RunSpec<'_> {
     /// Rows that write use a new seed for each run, since a server may deduplicate messages.
     fn seed(&self) -> usize {
-        match self.row.writes {
-            true => SEED + 1 + self.run + 1000 * self.row.number_in_table(),
-            false => SEED,
+        if self.row.writes {
+            SEED + 1 + self.run + 1000 * self.row.number_in_table()
+        } else {
+            SEED
         }
     }
 }

@@ -208,9 +208,10 @@ impl Row {
     /// Returns its title, with the actual number if it was scaled down.
     #[must_use]
     pub fn title(&self) -> String {
-        match self.scaled {
-            true => format!("{} (here {})", self.text, self.number),
-            false => self.text.to_owned(),
+        if self.scaled {
+            format!("{} (here {})", self.text, self.number)
+        } else {
+            self.text.to_owned()
         }
     }
 
@@ -282,16 +283,22 @@ impl Row {
 pub fn chosen(words: &[String]) -> Vec<&'static [Row]> {
     let is_full_name = |word: &String| GROUPS.iter().copied().flatten().any(|row| row.name() == *word);
     let is_chosen = |row: &Row| {
-        words.iter().any(|word| match is_full_name(word) {
-            true => row.name() == *word,
-            false => row.name().starts_with(word.as_str()),
+        words.iter().any(|word| {
+            if is_full_name(word) {
+                row.name() == *word
+            } else {
+                row.name().starts_with(word.as_str())
+            }
         })
     };
     let groups = GROUPS.iter().copied();
     groups
-        .filter(|group| match words.is_empty() {
-            true => group.iter().all(|row| !row.on_request),
-            false => group.iter().any(is_chosen),
+        .filter(|group| {
+            if words.is_empty() {
+                group.iter().all(|row| !row.on_request)
+            } else {
+                group.iter().any(is_chosen)
+            }
         })
         .collect()
 }

@@ -154,14 +154,15 @@ fn check_machine(image_bytes: u64) -> Result<(), String> {
         )
     })?;
     let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
-    match free_bytes >= image_bytes {
-        true => Ok(()),
-        false => Err(format!(
+    if free_bytes >= image_bytes {
+        Ok(())
+    } else {
+        Err(format!(
             "this size needs {} GiB, but {} has {} GiB free; TMPDIR selects another directory",
             image_bytes.div_ceil(1 << 30),
             directory.display(),
             free_bytes >> 30
-        )),
+        ))
     }
 }
 

@@ -125,9 +125,10 @@ impl Site {
         for number in 0..ACCOUNTS + REMOVED {
             let address = format!("user{number}@{DOMAIN}");
             server.add_account(&address, PASSWORD, &[]);
-            match number < ACCOUNTS {
-                true => server.admin_ok(&["alias", "add", &address, &format!("alias{number}@{DOMAIN}")]),
-                false => server.admin_ok(&["account", "remove", &address, "--yes"]),
+            if number < ACCOUNTS {
+                server.admin_ok(&["alias", "add", &address, &format!("alias{number}@{DOMAIN}")]);
+            } else {
+                server.admin_ok(&["account", "remove", &address, "--yes"]);
             };
         }
         let token = server.admin_ok(&["token", "add", "portal", "--role", "read-only"]);

@@ -111,9 +111,10 @@ fn atom(bytes: &[u8]) -> (Value, &[u8]) {
     let end = bytes.iter().position(ends).unwrap_or(bytes.len());
     let (name, behind) = bytes.split_at(end);
     let name = String::from_utf8_lossy(name).into_owned();
-    let value = match name.eq_ignore_ascii_case("NIL") {
-        true => Value::Nil,
-        false => Value::Atom(name),
+    let value = if name.eq_ignore_ascii_case("NIL") {
+        Value::Nil
+    } else {
+        Value::Atom(name)
     };
     (value, behind)
 }

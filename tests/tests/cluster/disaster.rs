@@ -60,10 +60,11 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
-        match path.is_dir() {
-            true => found.extend(files(&path)),
-            false if path.extension().is_some_and(|extension| extension == "sock") => {}
-            false => drop(found.insert(path.clone(), std::fs::read(&path).expect("a file"))),
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else if path.extension().is_some_and(|extension| extension == "sock") {
+        } else {
+            drop(found.insert(path.clone(), std::fs::read(&path).expect("a file")));
         }
     }
     found

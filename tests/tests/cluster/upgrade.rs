@@ -74,13 +74,14 @@ fn administer(cluster: &Cluster, arguments: &[&str]) -> String {
 /// Returns whether any file below a directory satisfies the predicate.
 fn any_file(directory: &Path, is: &dyn Fn(&Path, &[u8]) -> bool) -> bool {
     let entries = std::fs::read_dir(directory).expect("a directory of a server");
-    entries
-        .map(|entry| entry.expect("an entry").path())
-        .any(|path| match path.is_dir() {
-            true => any_file(&path, is),
+    entries.map(|entry| entry.expect("an entry").path()).any(|path| {
+        if path.is_dir() {
+            any_file(&path, is)
+        } else {
             // The file may have been deleted meanwhile.
-            false => std::fs::read(&path).is_ok_and(|bytes| is(&path, &bytes)),
-        })
+            std::fs::read(&path).is_ok_and(|bytes| is(&path, &bytes))
+        }
+    })
 }
 
 /// Returns whether a node's log has an entry in the next version's format.

@@ -148,12 +148,11 @@ fn first_arrivals(requests: &[WebhookRequest], user: &str) -> Vec<Event> {
     let event = |payload: &Value| {
         let uid = payload["data"]["uids"][0][0].as_u64().unwrap_or_default();
         assert_eq!(payload["data"]["uids"], json!([[uid, uid]]), "{payload}");
-        match payload["type"] == "MessageNew" {
-            true => Event::MessageNew(uid),
-            false => {
-                assert_eq!(payload["type"], "FlagsSet", "{payload}");
-                Event::FlagsSet(uid)
-            }
+        if payload["type"] == "MessageNew" {
+            Event::MessageNew(uid)
+        } else {
+            assert_eq!(payload["type"], "FlagsSet", "{payload}");
+            Event::FlagsSet(uid)
         }
     };
     payloads.iter().map(event).collect()

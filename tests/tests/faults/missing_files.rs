@@ -65,9 +65,10 @@ impl Site {
             (has("manifest") && has("placement/current")).then_some(())
         });
         site.append(4..8);
-        match is_killed {
-            true => site.server.kill(),
-            false => drop(site.server.stop()),
+        if is_killed {
+            site.server.kill();
+        } else {
+            site.server.stop();
         }
         copy(&data, &site.scratch.join("whole"));
         site

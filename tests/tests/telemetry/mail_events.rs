@@ -214,12 +214,13 @@ impl Fixture {
     fn find(&self, expected: Value) -> Value {
         let fields = expected.as_object().expect("an object");
         let is_match = |line: &Value| {
-            fields.iter().all(
-                |(name, value)| match !self.has_addresses && PRIVATE.contains(&name.as_str()) {
-                    true => line[name] == "[withheld]",
-                    false => line.get(name) == Some(value),
-                },
-            )
+            fields.iter().all(|(name, value)| {
+                if !self.has_addresses && PRIVATE.contains(&name.as_str()) {
+                    line[name] == "[withheld]"
+                } else {
+                    line.get(name) == Some(value)
+                }
+            })
         };
         wait::until(&expected.to_string(), || self.events().into_iter().find(is_match))
     }

@@ -68,9 +68,10 @@ impl Staging {
         for entry in fs::read_dir(from).with_context(|| format!("reading {}", from.display()))? {
             let entry = entry?;
             let name = format!("{name}/{}", entry.file_name().to_string_lossy());
-            match entry.path().is_dir() {
-                true => self.copy_directory(&entry.path(), &name)?,
-                false => self.copy(&entry.path(), &name, 0o644)?,
+            if entry.path().is_dir() {
+                self.copy_directory(&entry.path(), &name)?;
+            } else {
+                self.copy(&entry.path(), &name, 0o644)?;
             }
         }
         Ok(())

@@ -86,9 +86,10 @@ fn citations(repo: &Repo) -> BTreeMap<u32, Citations> {
             for number in numbers(line) {
                 let entry = citations.entry(number).or_default();
                 entry.anywhere.get_or_insert_with(|| (file.path.clone(), at + 1));
-                match is_test(file, at + 1) {
-                    true => entry.test = true,
-                    false => entry.code = true,
+                if is_test(file, at + 1) {
+                    entry.test = true;
+                } else {
+                    entry.code = true;
                 }
             }
         }

@@ -22,10 +22,7 @@ pub(super) fn limits(text: &str, unit: Option<u64>) -> Result<Option<QuotaLimits
     let is_unlimited = ["none", "unlimited", "-1", "-1.0"]
         .iter()
         .any(|word| text.eq_ignore_ascii_case(word));
-    let storage_bytes = match is_unlimited {
-        true => None,
-        false => size(text, unit)?,
-    };
+    let storage_bytes = if is_unlimited { None } else { size(text, unit)? };
     Ok(Some(QuotaLimits {
         storage_bytes,
         ..QuotaLimits::default()

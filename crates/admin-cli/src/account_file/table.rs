@@ -93,13 +93,13 @@ impl Columns {
         };
         let [password_column, hash_column, ..] = self.others;
         // NULL is not true: it does not disable an account, and does not say that one is active.
-        let switches = self
-            .switches
-            .iter()
-            .map(|(column, switch)| match switch.is_negative {
-                true => (switch, unless_null(value(*column))),
-                false => (switch, value(*column)),
-            });
+        let switches = self.switches.iter().map(|(column, switch)| {
+            if switch.is_negative {
+                (switch, unless_null(value(*column)))
+            } else {
+                (switch, value(*column))
+            }
+        });
         Fields {
             address: unless_null(value(self.address)),
             password: secret(password_column, password),

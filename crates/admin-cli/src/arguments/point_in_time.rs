@@ -54,9 +54,10 @@ fn parse(text: &str, time_of_date: Time, zone: fn() -> TimeZone) -> Option<Point
         return Some(PointInTime::Ago(duration));
     }
     let time = text.parse::<jiff::Timestamp>().ok().or_else(|| {
-        let local = match text.contains(['T', 't', ' ']) {
-            true => text.parse::<DateTime>().ok()?,
-            false => text.parse::<Date>().ok()?.to_datetime(time_of_date),
+        let local = if text.contains(['T', 't', ' ']) {
+            text.parse::<DateTime>().ok()?
+        } else {
+            text.parse::<Date>().ok()?.to_datetime(time_of_date)
         };
         zone().to_timestamp(local).ok()
     })?;

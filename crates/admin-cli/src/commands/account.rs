@@ -182,10 +182,13 @@ pub(crate) async fn run(
             account,
             secret,
             from_source,
-        } => match from_source {
-            true => use_source(&account.account, format, service, console).await,
-            false => change_password(&account.account, secret, format, service, console).await,
-        },
+        } => {
+            if *from_source {
+                use_source(&account.account, format, service, console).await
+            } else {
+                change_password(&account.account, secret, format, service, console).await
+            }
+        }
         AccountCommand::Allow(arguments) => login::allow(arguments, format, service, console).await,
         AccountCommand::AppPassword(command) => login::app_password(command, format, service, console).await,
         AccountCommand::Suspend(argument) => {
@@ -219,13 +222,12 @@ async fn list_accounts(
 ) -> Result<(), CliError> {
     let (after, limit) = (arguments.after, arguments.limit);
     let accounts = match &arguments.domain {
-        Some(name) => match arguments.removed {
-            true => {
-                service
-                    .domain_removed_accounts(name, AccountPage { after, limit })
-                    .await
-            }
-            false => service.domain_accounts(name, AccountPage { after, limit }).await,
+        Some(name) => if arguments.removed {
+            service
+                .domain_removed_accounts(name, AccountPage { after, limit })
+                .await
+        } else {
+            service.domain_accounts(name, AccountPage { after, limit }).await
         }
         .map_err(|error| domain::explain(error, name))?,
         None => service.account_list().await?,
@@ -474,16 +476,19 @@ async fn remove(
     consent.obtain(console.prompt, &loss, Answer::Given(&name))?;
     let purge_after = time(service.account_remove(account, keep).await?);
     match format {
-        Format::Table => match keep.is_some_and(|keep| keep.is_zero()) {
-            true => writeln!(
-                console.output,
-                "Removed {name} permanently; its mail is purged in about a day."
-            )?,
-            false => writeln!(
-                console.output,
-                "Removed {name}; it can be restored until {purge_after}."
-            )?,
-        },
+        Format::Table => {
+            if keep.is_some_and(|keep| keep.is_zero()) {
+                writeln!(
+                    console.output,
+                    "Removed {name} permanently; its mail is purged in about a day."
+                )?;
+            } else {
+                writeln!(
+                    console.output,
+                    "Removed {name}; it can be restored until {purge_after}."
+                )?;
+            }
+        }
         Format::Json => json::write_value(console.output, &json!({ "purge_after": purge_after }))?,
     }
     Ok(())

@@ -132,12 +132,13 @@ fn describe_first_expiry(first_to_expire: Option<(String, &CertificateView)>) ->
 }
 
 fn describe_level(level: FeatureLevel, possible: FeatureLevel) -> String {
-    match possible > level {
-        true => format!(
+    if possible > level {
+        format!(
             "{}; all nodes support {} (cluster finalize-upgrade)",
             level.0, possible.0
-        ),
-        false => level.0.to_string(),
+        )
+    } else {
+        level.0.to_string()
     }
 }
 
@@ -173,11 +174,12 @@ fn members(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>
         table.push([
             node.name.clone(),
             id.to_string(),
-            match has_sites {
-                true => format!("{}/{}", node.site, node.zone)
+            if has_sites {
+                format!("{}/{}", node.site, node.zone)
                     .trim_end_matches('/')
-                    .to_owned(),
-                false => node.zone.clone(),
+                    .to_owned()
+            } else {
+                node.zone.clone()
             },
             node.address.clone(),
             node.state.as_str().to_owned(),

@@ -131,9 +131,12 @@ pub(crate) fn explain_failure(
         },
     );
     let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, command));
-    let state = |check| match check == Check::Nodes {
-        true => CheckState::Problem,
-        false => CheckState::Unknown,
+    let state = |check| {
+        if check == Check::Nodes {
+            CheckState::Problem
+        } else {
+            CheckState::Unknown
+        }
     };
     match format {
         Format::Json => write_json(state, &[problem], &[], console)?,

@@ -256,9 +256,10 @@ pub(crate) async fn check_available(
         _ => return Ok(()),
     };
     let is_too_early = |known: Topology| known.feature_level.max(known.founding_level) < level;
-    match cluster.topology().await?.is_some_and(is_too_early) {
-        true => Err(CliError::InvalidState(refusal)),
-        false => Ok(()),
+    if cluster.topology().await?.is_some_and(is_too_early) {
+        Err(CliError::InvalidState(refusal))
+    } else {
+        Ok(())
     }
 }
 

@@ -191,9 +191,10 @@ async fn forwarding_of(
     service: &dyn Administration,
 ) -> Result<Forwarding, StoreError> {
     let info = service.account_show(account).await?;
-    match info.account.is_team() {
-        true => Err(ForwardingError::IsTeam.into()),
-        false => Ok(info.forwarding),
+    if info.account.is_team() {
+        Err(ForwardingError::IsTeam.into())
+    } else {
+        Ok(info.forwarding)
     }
 }
 

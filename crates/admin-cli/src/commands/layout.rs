@@ -328,12 +328,13 @@ pub(super) fn check_moves(
 
 /// Fails if voters still share a zone because the nodes that could take them accept no replicas now.
 fn check_zones(topology: &Topology) -> Result<(), CliError> {
-    match topology.zone_violations().is_empty() {
-        true => Ok(()),
-        false => Err(CliError::InvalidState(
+    if topology.zone_violations().is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::InvalidState(
             "voters still share a zone: their group has no quorum, or the nodes of the other zones are cordoned, drained \
              or unreachable (cluster status, cluster members)",
-        )),
+        ))
     }
 }
 

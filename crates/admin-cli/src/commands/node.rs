@@ -488,12 +488,11 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
     } else {
         topology.voters
     };
-    let next = match takes.count() + 1 > usize::try_from(wanted).unwrap_or(usize::MAX) {
-        true => "They are rebuilt on the other nodes in each group that still has a quorum",
-        false => {
-            "They will be rebuilt once another node joins (start one with an empty data directory; it \
+    let next = if takes.count() + 1 > usize::try_from(wanted).unwrap_or(usize::MAX) {
+        "They are rebuilt on the other nodes in each group that still has a quorum"
+    } else {
+        "They will be rebuilt once another node joins (start one with an empty data directory; it \
              may have the same name)"
-        }
     };
     format!(
         "{name} is marked as lost, with {}. {next}, and the lost node is then removed \

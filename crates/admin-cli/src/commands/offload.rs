@@ -103,11 +103,12 @@ pub(crate) async fn run(
             }
         }
     }
-    match is_complete {
-        true => Ok(()),
-        false => Err(CliError::InvalidState(
+    if is_complete {
+        Ok(())
+    } else {
+        Err(CliError::InvalidState(
             "the work is incomplete; repeat the command when the cause is removed",
-        )),
+        ))
     }
 }
 

@@ -78,9 +78,10 @@ impl RestoreArguments {
             at: self.point_in_time.at,
             mailbox: self.mailbox.clone(),
             uids,
-            destination: match self.in_place {
-                true => RestoreDestination::Original,
-                false => RestoreDestination::Separate,
+            destination: if self.in_place {
+                RestoreDestination::Original
+            } else {
+                RestoreDestination::Separate
             },
             is_dry_run: self.dry_run,
         }

@@ -219,9 +219,10 @@ async fn put(
         }
         return Err(CliError::ScriptRefused);
     }
-    let sentence = match known.active.as_ref() == Some(name) {
-        true => format!("Stored {name} for {owner}."),
-        false => format!("Stored {name} for {owner}. It is not active."),
+    let sentence = if known.active.as_ref() == Some(name) {
+        format!("Stored {name} for {owner}.")
+    } else {
+        format!("Stored {name} for {owner}. It is not active.")
     };
     confirm(format, console, &sentence)
 }

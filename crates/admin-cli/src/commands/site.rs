@@ -326,10 +326,12 @@ fn parts(now: &ClusterSnapshot) -> Vec<Part> {
     let switching = topology.switching_groups();
     let groups = topology.groups.values().zip(topology.standbys_wanted());
     let parts = groups.filter_map(|(group, (id, wanted))| {
-        let (site, copies) = match switching.contains(&id) {
-            true => (topology.sites.destination(), group.voters().len()),
-            false if now.standby(id).is_current() && group.filled_standbys().len() >= wanted => return None,
-            false => (topology.sites.standby.as_deref()?, wanted),
+        let (site, copies) = if switching.contains(&id) {
+            (topology.sites.destination(), group.voters().len())
+        } else if now.standby(id).is_current() && group.filled_standbys().len() >= wanted {
+            return None;
+        } else {
+            (topology.sites.standby.as_deref()?, wanted)
         };
         let there = Vec::from_iter(
             group

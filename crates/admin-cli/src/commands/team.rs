@@ -234,9 +234,12 @@ pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Admini
         return String::new();
     };
     let list = TargetList::from(&info.forwarding.forward.targets);
-    let note = |cause, targets: Vec<String>| match targets.is_empty() {
-        true => String::new(),
-        false => format!(" {cause}: {}.", targets.join(", ")),
+    let note = |cause, targets: Vec<String>| {
+        if targets.is_empty() {
+            String::new()
+        } else {
+            format!(" {cause}: {}.", targets.join(", "))
+        }
     };
     note("Pending, because nobody has the address", list.pending)
         + &note("Inactive, and skipped", list.inactive)
@@ -244,13 +247,13 @@ pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Admini
 
 /// Returns the targets for a table, each with its state.
 pub(super) fn described(list: TargetList) -> impl Iterator<Item = String> {
-    let listed = list
-        .targets
-        .into_iter()
-        .map(move |target| match list.pending.contains(&target) {
-            true => format!("{target} (pending)"),
-            false => target,
-        });
+    let listed = list.targets.into_iter().map(move |target| {
+        if list.pending.contains(&target) {
+            format!("{target} (pending)")
+        } else {
+            target
+        }
+    });
     listed.chain(
         list.inactive
             .into_iter()
@@ -328,9 +331,10 @@ impl TargetArguments {
                 targets.insert(target?);
             }
         }
-        match targets.is_empty() {
-            true => Err(invalid(format!("{} has no targets", file.display()))),
-            false => Ok(targets),
+        if targets.is_empty() {
+            Err(invalid(format!("{} has no targets", file.display())))
+        } else {
+            Ok(targets)
         }
     }
 }

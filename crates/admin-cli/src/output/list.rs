@@ -60,12 +60,15 @@ pub(crate) async fn list<T, V: Serialize, const N: usize>(
         Format::Json => list_array(items, views, console).await,
     };
     // An outage in the middle of a list leaves it incomplete, as a silent node does.
-    outcome.map_err(|error| match has_items && error.exit() == Exit::Unavailable {
-        true => CliError::Explained {
-            message: format!("the list is incomplete: {}", error.line()),
-            exit: Exit::TemporaryFailure,
-        },
-        false => error,
+    outcome.map_err(|error| {
+        if has_items && error.exit() == Exit::Unavailable {
+            CliError::Explained {
+                message: format!("the list is incomplete: {}", error.line()),
+                exit: Exit::TemporaryFailure,
+            }
+        } else {
+            error
+        }
     })
 }
 
@@ -115,9 +118,10 @@ pub(crate) fn check_complete(
 ) -> Result<(), CliError> {
     console.output.flush()?;
     let silent: BTreeSet<String> = silent.collect();
-    match silent.is_empty() {
-        true => Ok(()),
-        false => Err(CliError::ListIncomplete(silent.into_iter().collect())),
+    if silent.is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::ListIncomplete(silent.into_iter().collect()))
     }
 }
 

@@ -55,12 +55,11 @@ struct Measure {
 impl Progress {
     /// Starts tracking; `noun` names the parts in the output.
     pub(crate) fn begin(noun: &'static str, console: &Console<'_>) -> Self {
-        let screen = match console.bars {
-            true => {
-                let target = ProgressDrawTarget::stderr();
-                Screen::Bars(MultiProgress::with_draw_target(target), Vec::new())
-            }
-            false => Screen::Lines { last_printed: None },
+        let screen = if console.bars {
+            let target = ProgressDrawTarget::stderr();
+            Screen::Bars(MultiProgress::with_draw_target(target), Vec::new())
+        } else {
+            Screen::Lines { last_printed: None }
         };
         Self::on(noun, screen)
     }

@@ -132,9 +132,10 @@ impl Claims {
     /// RFC 8725 §3.8.
     fn check_issuer(&self, rules: &TokenRules) -> Result<(), AccessTokenFault> {
         let is_omitted = self.source == ClaimsOrigin::Introspection && !self.fields.contains_key("iss");
-        match is_omitted || self.text("iss") == Some(&rules.issuer) {
-            true => Ok(()),
-            false => Err(AccessTokenFault::Issuer),
+        if is_omitted || self.text("iss") == Some(&rules.issuer) {
+            Ok(())
+        } else {
+            Err(AccessTokenFault::Issuer)
         }
     }
 
@@ -151,9 +152,10 @@ impl Claims {
             None => false,
         };
         let may_be_any = rules.audiences.is_empty() && self.source == ClaimsOrigin::Introspection;
-        match is_for_us || may_be_any {
-            true => Ok(()),
-            false => Err(AccessTokenFault::Audience),
+        if is_for_us || may_be_any {
+            Ok(())
+        } else {
+            Err(AccessTokenFault::Audience)
         }
     }
 
@@ -168,9 +170,10 @@ impl Claims {
         if expires.is_some_and(|expires| now >= expires + leeway) {
             return Err(AccessTokenFault::Expired);
         }
-        match self.time("nbf")?.is_some_and(|begins| now + leeway < begins) {
-            true => Err(AccessTokenFault::NotYetValid),
-            false => Ok(()),
+        if self.time("nbf")?.is_some_and(|begins| now + leeway < begins) {
+            Err(AccessTokenFault::NotYetValid)
+        } else {
+            Ok(())
         }
     }
 
@@ -197,9 +200,10 @@ impl Claims {
             Value::Array(several) => several.iter().filter_map(Value::as_str).any(is_wanted),
             _ => false,
         });
-        match has_it {
-            true => Ok(()),
-            false => Err(AccessTokenFault::Scope),
+        if has_it {
+            Ok(())
+        } else {
+            Err(AccessTokenFault::Scope)
         }
     }
 }

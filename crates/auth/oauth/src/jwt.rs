@@ -34,9 +34,10 @@ pub(crate) fn check_header(
     // token types, such as logout tokens, are not access tokens.
     let kind = header.typ.as_deref().unwrap_or("JWT").to_ascii_lowercase();
     let kind = kind.strip_prefix("application/").unwrap_or(&kind);
-    match header.crit.is_none() && ["jwt", "at+jwt"].contains(&kind) {
-        true => Ok(()),
-        false => Err(AccessTokenFault::Malformed),
+    if header.crit.is_none() && ["jwt", "at+jwt"].contains(&kind) {
+        Ok(())
+    } else {
+        Err(AccessTokenFault::Malformed)
     }
 }
 

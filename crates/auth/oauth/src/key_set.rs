@@ -65,9 +65,10 @@ impl KeySet {
         let keys = set.get("keys").and_then(Value::as_array);
         let keys = keys.into_iter().flatten().take(KEYS_MAX);
         let keys: Vec<_> = keys.filter_map(PublicKey::of).collect();
-        match keys.is_empty() {
-            true => Err(OAuthError::Malformed("JWK set with a signing key")),
-            false => Ok(Self(keys)),
+        if keys.is_empty() {
+            Err(OAuthError::Malformed("JWK set with a signing key"))
+        } else {
+            Ok(Self(keys))
         }
     }
 

@@ -95,9 +95,10 @@ impl Certificates {
                 let opened = opened.or_exit(Exit::CannotCreate, directory.display())?;
                 // A mounted Secret may be read-only.
                 let writable = rustix::fs::access(&directory, Access::WRITE_OK).is_ok();
-                Some(Arc::new(match writable {
-                    true => opened,
-                    false => opened.issuing_to(data.private(ISSUED_DIRECTORY)?),
+                Some(Arc::new(if writable {
+                    opened
+                } else {
+                    opened.issuing_to(data.private(ISSUED_DIRECTORY)?)
                 }))
             }
         };
@@ -200,9 +201,10 @@ impl Certificates {
     /// Returns the certificate that mail clients see, which the local CA issues or renews if necessary.
     fn mail_certificate(&self, authority: &LocalCa, host: &str) -> Result<StoredCertificate, TlsError> {
         let now = self.inner.clock.now();
-        match self.inner.is_networked {
-            true => authority.host_certificate(host, now),
-            false => authority.server_certificate(&[host.to_owned()], now),
+        if self.inner.is_networked {
+            authority.host_certificate(host, now)
+        } else {
+            authority.server_certificate(&[host.to_owned()], now)
         }
     }
 
@@ -316,9 +318,10 @@ pub fn load_cluster_certificate(
         cluster.check_own_certificate()?;
         let (expected, found) = (identity.clone(), cluster.identity());
         // Peers check only the names of storage nodes.
-        match *role == Role::Storage && found != expected {
-            true => Err(TlsError::OtherIdentity { expected, found }),
-            false => Ok(cluster),
+        if *role == Role::Storage && found != expected {
+            Err(TlsError::OtherIdentity { expected, found })
+        } else {
+            Ok(cluster)
         }
     });
     let loaded = loaded.or_exit(Exit::Config, format!("{identity} ({})", file.display()));

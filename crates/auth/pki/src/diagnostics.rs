@@ -110,9 +110,10 @@ fn unreadable_hint(error: &io::Error) -> String {
 /// Formats a certificate's expiry, with a hint if its renewal is overdue.
 pub fn expiry(path: &Path, lifetime: &Lifetime, now: SystemTime) -> String {
     let days = lifetime.left(now).as_secs() / (24 * 60 * 60);
-    let advice = match lifetime.is_overdue(now) {
-        true => "; renew it and check why automatic renewal failed",
-        false => "",
+    let advice = if lifetime.is_overdue(now) {
+        "; renew it and check why automatic renewal failed"
+    } else {
+        ""
     };
     let (path, ends) = (path.display(), day(lifetime.ends));
     format!("certificate {path}: expires on {ends}, in {days} days{advice}")

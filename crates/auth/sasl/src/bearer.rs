@@ -86,9 +86,10 @@ impl TokenHint {
             return object(&[("status", Some("400")), ("schemes", Some("bearer")), scope]);
         }
         // RFC 7628 §3.2.2, with the error codes of RFC 6750 §3.1.
-        let status = match fault == AccessTokenFault::Scope {
-            true => "insufficient_scope",
-            false => "invalid_token",
+        let status = if fault == AccessTokenFault::Scope {
+            "insufficient_scope"
+        } else {
+            "invalid_token"
         };
         let configuration = ("openid-configuration", self.discovery_url.as_deref());
         object(&[("status", Some(status)), scope, configuration])

@@ -160,16 +160,18 @@ impl FailureLimiter {
         // Whatever others do behind the same webmail server, a user who has not mistyped gets in again.
         let is_exempt = origin.is_shared && known.is_some() && !self.is_counted(user, origin, now);
         if address_wait > Duration::ZERO && !is_exempt {
-            let limit = match uses_shared_limit {
-                true => LoginLimit::FailuresPerSharedAddress,
-                false => LoginLimit::FailuresPerAddress,
+            let limit = if uses_shared_limit {
+                LoginLimit::FailuresPerSharedAddress
+            } else {
+                LoginLimit::FailuresPerAddress
             };
             return refused(address_wait, limit);
         }
         // Behind a shared address, a user is not delayed by other users' failures.
-        let slowed_by = match uses_shared_limit {
-            true => user_failures,
-            false => user_failures.max(address_failures),
+        let slowed_by = if uses_shared_limit {
+            user_failures
+        } else {
+            user_failures.max(address_failures)
         };
         Admission::Allowed {
             failure_delay: self.delay(slowed_by),
@@ -273,9 +275,10 @@ impl FailureLimiter {
     }
 
     fn per_address(&self, uses_shared_limit: bool) -> RateLimit {
-        match uses_shared_limit {
-            true => self.options.per_shared_address,
-            false => self.options.per_address,
+        if uses_shared_limit {
+            self.options.per_shared_address
+        } else {
+            self.options.per_address
         }
     }
 

@@ -131,9 +131,10 @@ impl PasswordHash {
     /// Like [`parse`](Self::parse), with the lower cost limits for a hash that is to be stored.
     pub fn parse_new(text: &str) -> Result<Self, AuthError> {
         let hash = Self::parse(text)?;
-        match hash.scheme.is_cheap_enough_to_store() {
-            true => Ok(hash),
-            false => Err(AuthError::ExcessiveHashCost),
+        if hash.scheme.is_cheap_enough_to_store() {
+            Ok(hash)
+        } else {
+            Err(AuthError::ExcessiveHashCost)
         }
     }
 

@@ -307,9 +307,10 @@ impl KeyRing {
             let key = UnparsedPublicKey::new(&ED25519, key);
             key.verify(body, signature).is_ok()
         };
-        match keys.any(|(_, key)| is_by(key)) {
-            true => Ok(reader),
-            false => Err(TokenError::Signature),
+        if keys.any(|(_, key)| is_by(key)) {
+            Ok(reader)
+        } else {
+            Err(TokenError::Signature)
         }
     }
 }
@@ -331,13 +332,15 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
     let (issued, expires) = (Timestamp(reader.u64()?), Timestamp(reader.u64()?));
     let audience = text(&mut reader)?;
     let (protocol, peer) = (text(&mut reader)?, text(&mut reader)?);
-    let credentials_version = match reader.is_empty() {
-        true => CREDENTIALS_VERSION_UNKNOWN,
-        false => reader.u64()?,
+    let credentials_version = if reader.is_empty() {
+        CREDENTIALS_VERSION_UNKNOWN
+    } else {
+        reader.u64()?
     };
-    let master = match reader.is_empty() {
-        true => None,
-        false => optional_address(&mut reader)?,
+    let master = if reader.is_empty() {
+        None
+    } else {
+        optional_address(&mut reader)?
     };
     let passthrough = match version {
         PASSTHROUGH_VERSION => Some(PassthroughClaims {
@@ -348,9 +351,10 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
     };
     // The number of an app password alone is too short to be read as this.
     let master_version = reader.u64();
-    let app_password = match reader.is_empty() {
-        true => None,
-        false => Some(AppPasswordNumber(reader.u32()?)),
+    let app_password = if reader.is_empty() {
+        None
+    } else {
+        Some(AppPasswordNumber(reader.u32()?))
     };
     reader.is_empty().then_some(SessionClaims {
         account,

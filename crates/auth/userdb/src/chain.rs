@@ -166,13 +166,14 @@ impl IdentitySource for IdentitySources {
         }
         // A local account without a main password may still have app passwords.
         let own = account.filter(|account| !sasl::are_at_source(&account.credentials));
-        match self
+        if self
             .ranked
             .iter()
             .any(|ranked| matches!(ranked, ChainEntry::Accounts))
         {
-            true => StoredAccounts.look_up(query, own).await,
-            false => Ok(None),
+            StoredAccounts.look_up(query, own).await
+        } else {
+            Ok(None)
         }
     }
 

@@ -163,9 +163,10 @@ impl Entry {
 
 /// Prefixes a hash with the default scheme, unless it is self-describing.
 fn with_scheme(hash: &str, default_scheme: &str) -> String {
-    match hash.starts_with(['{', '$']) || sasl::is_tagged_hash(hash.trim()) {
-        true => hash.to_owned(),
-        false => format!("{{{default_scheme}}}{hash}"),
+    if hash.starts_with(['{', '$']) || sasl::is_tagged_hash(hash.trim()) {
+        hash.to_owned()
+    } else {
+        format!("{{{default_scheme}}}{hash}")
     }
 }
 

@@ -150,9 +150,10 @@ fn stored(password: &str) -> StoredPassword {
         Some((hash, scheme)) => format!("{{{scheme}}}{hash}"),
         None => password.to_owned(),
     };
-    match hash.is_empty() {
-        true => StoredPassword::None,
-        false => StoredPassword::Hash(Secret::new(hash)),
+    if hash.is_empty() {
+        StoredPassword::None
+    } else {
+        StoredPassword::Hash(Secret::new(hash))
     }
 }
 

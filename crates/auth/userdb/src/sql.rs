@@ -132,9 +132,10 @@ fn entry(row: &Row) -> Result<Entry, IdentityError> {
     }
     // The database's collation may match a name that is not identical to the requested one. The returned name is
     // authoritative.
-    match entry.address.is_empty() {
-        true => Err(IdentityError::MissingField("user".to_owned())),
-        false => Ok(entry),
+    if entry.address.is_empty() {
+        Err(IdentityError::MissingField("user".to_owned()))
+    } else {
+        Ok(entry)
     }
 }
 

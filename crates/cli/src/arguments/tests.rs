@@ -98,9 +98,10 @@ fn destructive_commands_ask_for_confirmation() {
     };
     let line = |family: &clap::Command| {
         let commands: Vec<String> = family.get_subcommands().map(marked).collect();
-        match commands.is_empty() {
-            true => marked(family),
-            false => format!("{}: {}", family.get_name(), commands.join(" ")),
+        if commands.is_empty() {
+            marked(family)
+        } else {
+            format!("{}: {}", family.get_name(), commands.join(" "))
         }
     };
     let lines: Vec<String> = Arguments::command().get_subcommands().map(line).collect();

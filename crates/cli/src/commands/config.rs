@@ -100,9 +100,10 @@ fn with_options(settings: &Settings, of_files: Vec<String>) -> Result<(), Failur
     let parts = server::options::check(settings).err();
     let parts = parts.iter().flat_map(Failure::lines).cloned();
     let problems: Vec<String> = parts.chain(of_files).collect();
-    match problems.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::of_lines(Exit::Config, problems)),
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::of_lines(Exit::Config, problems))
     }
 }
 

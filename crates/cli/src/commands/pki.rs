@@ -118,28 +118,32 @@ fn issue(
 }
 
 fn require_ca(directory: &Path) -> Result<(), Failure> {
-    match ["ca.pem", "ca.key"]
+    if ["ca.pem", "ca.key"]
         .iter()
         .all(|file| directory.join(file).exists())
     {
-        true => Ok(()),
-        false => Err(Failure::new(
+        Ok(())
+    } else {
+        Err(Failure::new(
             Exit::Config,
             format!(
                 "{}: the cluster's ca.pem and ca.key are not here",
                 directory.display()
             ),
         )
-        .advise("nothing was changed; repeat this in the directory in which the CA was created")),
+        .advise("nothing was changed; repeat this in the directory in which the CA was created"))
     }
 }
 
 fn open(directory: &Path) -> Result<LocalCa, Failure> {
     let (shown, is_new) = (directory.display(), !directory.join("ca.pem").exists());
     let authority = LocalCa::open(directory, host::now()).or_exit(Exit::CannotCreate, &shown);
-    let authority = authority.map_err(|failure| match is_new {
-        true => failure,
-        false => failure.advise("pass the directory that has the cluster's ca.key with --directory"),
+    let authority = authority.map_err(|failure| {
+        if is_new {
+            failure
+        } else {
+            failure.advise("pass the directory that has the cluster's ca.key with --directory")
+        }
     })?;
     if is_new {
         output::print_error(&format!(

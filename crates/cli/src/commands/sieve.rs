@@ -82,9 +82,10 @@ fn dry_run(settings: &Settings, test: &SieveTestArguments) -> Result<TestReport,
     };
     let mut context = context(test, message, options, Arc::clone(&site));
     let domain = mailstore::address::domain_of(&context.envelope.to).unwrap_or_default();
-    let scripts = match test.alone {
-        true => vec![own],
-        false => site.chain(domain, Some(own)),
+    let scripts = if test.alone {
+        vec![own]
+    } else {
+        site.chain(domain, Some(own))
     };
     context.included = included(settings, &test.script, &scripts)?;
     let outcome = context
@@ -142,9 +143,10 @@ fn context(
 fn first_address(message: &[u8], name: &str) -> Option<String> {
     fields_named(message, name).find_map(|field| {
         let address = field.addresses().into_iter().next()?;
-        Some(match address.local.is_empty() {
-            true => String::new(),
-            false => format!("{}@{}", address.local, address.domain),
+        Some(if address.local.is_empty() {
+            String::new()
+        } else {
+            format!("{}@{}", address.local, address.domain)
         })
     })
 }

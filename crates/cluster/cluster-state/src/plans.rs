@@ -69,9 +69,10 @@ impl ClusterState {
     fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
         let group = self.topology.groups.get(&id)?;
         let change = group.change?;
-        let (add, remove) = match change.abandoned {
-            true => (None, change.add),
-            false => (change.add, change.remove),
+        let (add, remove) = if change.abandoned {
+            (None, change.add)
+        } else {
+            (change.add, change.remove)
         };
         let node = |replica: Option<ReplicaId>| group.replicas.get(&replica?).copied();
         Some(ReplicaChange {
@@ -153,9 +154,10 @@ impl ClusterState {
             let Some(current) = &copy else { break };
             let planned = plan_ahead(current, observed, &limits);
             if planned.is_empty() {
-                match place_standbys(&mut copy, observed, &limits, &mut steps) {
-                    true => continue,
-                    false => break,
+                if place_standbys(&mut copy, observed, &limits, &mut steps) {
+                    continue;
+                } else {
+                    break;
                 }
             }
             let violations = current.zone_violations();

@@ -121,9 +121,10 @@ impl ClusterState {
         if !self.topology.backup.forks.is_empty() {
             return Err(Refusal::CatchingUp);
         }
-        match self.is_usable(on) && !self.is_reachable(on) {
-            true => Err(Refusal::Silent { node: self.name(on) }),
-            false => Ok(()),
+        if self.is_usable(on) && !self.is_reachable(on) {
+            Err(Refusal::Silent { node: self.name(on) })
+        } else {
+            Ok(())
         }
     }
 
@@ -231,11 +232,12 @@ impl ClusterState {
     /// # Errors
     /// [`Refusal::NotLeaving`].
     pub fn check_leaving(&self, node: NodeId) -> Result<(), Refusal> {
-        match self.is_usable(node) {
-            true => Err(Refusal::NotLeaving {
+        if self.is_usable(node) {
+            Err(Refusal::NotLeaving {
                 node: self.name(node),
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 

@@ -223,9 +223,12 @@ pub fn format_groups(groups: &[GroupId]) -> Option<String> {
             _ => runs.push((group.0, group.0)),
         }
     }
-    let texts = runs.iter().map(|(first, last)| match first == last {
-        true => first.to_string(),
-        false => format!("{first}-{last}"),
+    let texts = runs.iter().map(|(first, last)| {
+        if first == last {
+            first.to_string()
+        } else {
+            format!("{first}-{last}")
+        }
     });
     let texts = texts.collect::<Vec<_>>().join(", ");
     match groups.len() {

@@ -332,11 +332,10 @@ struct Unplaced {
 impl Unplaced {
     fn cause(&self) -> String {
         let Self { site, groups, .. } = self;
-        match self.lacks_space {
-            true => format!("the nodes of site {site} lack the disk space for {groups}"),
-            false => {
-                format!("site {site} has too few active nodes for {groups}, or their voters have no quorum")
-            }
+        if self.lacks_space {
+            format!("the nodes of site {site} lack the disk space for {groups}")
+        } else {
+            format!("site {site} has too few active nodes for {groups}, or their voters have no quorum")
         }
     }
 }

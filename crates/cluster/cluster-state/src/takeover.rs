@@ -97,9 +97,10 @@ impl ClusterState {
             let is_settled = voters == group.current_voters();
             voters.retain(|_, node| self.topology.nodes.contains_key(node));
             plan.kept.insert(id, voters);
-            return Ok(match is_settled {
-                true => point.map(|point| Some(point.now)),
-                false => Some(point.map(|point| point.time)),
+            return Ok(if is_settled {
+                point.map(|point| Some(point.now))
+            } else {
+                Some(point.map(|point| point.time))
             });
         }
         let counted = Vec::from_iter(group.members().filter(|(replica, node)| {
@@ -119,16 +120,15 @@ impl ClusterState {
     }
 
     fn remedy_for_live_site(&self) -> &'static str {
-        match self
+        if self
             .topology
             .groups
             .keys()
             .all(|group| self.leader(*group).is_some())
         {
-            true => "Use `facteur site switchover`, which loses nothing, or stop all its storage nodes first",
-            false => {
-                "Some group has no quorum: start the nodes that are down, or stop all storage nodes of that site and repeat the command"
-            }
+            "Use `facteur site switchover`, which loses nothing, or stop all its storage nodes first"
+        } else {
+            "Some group has no quorum: start the nodes that are down, or stop all storage nodes of that site and repeat the command"
         }
     }
 
@@ -160,12 +160,12 @@ impl ClusterState {
             .moves
             .values()
             .flat_map(|moved| [moved.from, moved.to]);
-        let remedy = match moving.chain([GroupId(0)]).any(|group| lacking.contains(&group)) {
-            true => "Start its nodes. If they are lost, only a restore into a new cluster is left",
-            false if request.uses_backup => return Ok(()),
-            false => {
-                "Start its nodes. If they are lost, add --from-backup, which restores those accounts while the others are served"
-            }
+        let remedy = if moving.chain([GroupId(0)]).any(|group| lacking.contains(&group)) {
+            "Start its nodes. If they are lost, only a restore into a new cluster is left"
+        } else if request.uses_backup {
+            return Ok(());
+        } else {
+            "Start its nodes. If they are lost, add --from-backup, which restores those accounts while the others are served"
         };
         Err(Refusal::NoSurvivor {
             site: request.site.clone(),

@@ -25,9 +25,10 @@ impl Fence {
 
     /// Fails while the replica is fenced.
     pub(crate) fn check(&self) -> Result<()> {
-        match self.is_set() {
-            true => Err(Error::DiskHung),
-            false => Ok(()),
+        if self.is_set() {
+            Err(Error::DiskHung)
+        } else {
+            Ok(())
         }
     }
 }

@@ -368,9 +368,10 @@ impl<M: Machine> Group<M> {
     /// than the log's own.
     pub(crate) fn check_space(&self) -> Result<()> {
         let (_, space) = self.reserves.tightest(&*self.disk).map_err(wal::Error::from)?;
-        let reserve = match M::IS_ESSENTIAL {
-            true => space.reserve_bytes / 4 * 3,
-            false => space.reserve_bytes,
+        let reserve = if M::IS_ESSENTIAL {
+            space.reserve_bytes / 4 * 3
+        } else {
+            space.reserve_bytes
         };
         if space.free_bytes < reserve {
             Err(Error::Log(wal::Error::NoSpace))

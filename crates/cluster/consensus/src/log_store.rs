@@ -223,9 +223,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.save_origin(first.position.term.0)
                 .map_err(io::Error::other)?;
         }
-        let appended = match is_proposed {
-            true => self.log.append(records, Box::new(flushed)),
-            false => self.log.append_in_reserve(records, Box::new(flushed)),
+        let appended = if is_proposed {
+            self.log.append(records, Box::new(flushed))
+        } else {
+            self.log.append_in_reserve(records, Box::new(flushed))
         };
         appended.map_err(io::Error::other)
     }

@@ -196,9 +196,10 @@ impl Machine for MailMachine {
 
     fn cost(&self, entry: &Entry) -> CallCost {
         let messages = entry.command.messages_max();
-        match messages.is_some_and(|count| count <= SHORT_MESSAGES_MAX) {
-            true => CallCost::Short,
-            false => CallCost::Long,
+        if messages.is_some_and(|count| count <= SHORT_MESSAGES_MAX) {
+            CallCost::Short
+        } else {
+            CallCost::Long
         }
     }
 

@@ -222,9 +222,12 @@ impl Peers {
         if observed.leads {
             let is_offered = group.offered().is_some();
             // A group that is quiesced, or about to be, tolerates a late ping.
-            let is_absent = |node: &NodeId| match is_offered {
-                true => table.is_dead(*node),
-                false => !table.is_present(*node),
+            let is_absent = |node: &NodeId| {
+                if is_offered {
+                    table.is_dead(*node)
+                } else {
+                    !table.is_present(*node)
+                }
             };
             let waits_for_disks =
                 observed.is_quorum(|node| node == self.node || table.is_disk_slow(node) == Some(true));

@@ -239,12 +239,13 @@ impl Quiescence {
 
     /// Offers the other members to quiesce, or quiesces immediately if there are none.
     pub(crate) fn offer(&mut self, quiesce_point: QuiescePoint, others: &BTreeSet<NodeId>) {
-        self.phase = match others.is_empty() {
-            true => Phase::Leading(quiesce_point),
-            false => Phase::Offered {
+        self.phase = if others.is_empty() {
+            Phase::Leading(quiesce_point)
+        } else {
+            Phase::Offered {
                 quiesce_point,
                 accepted: BTreeSet::new(),
-            },
+            }
         };
     }
 

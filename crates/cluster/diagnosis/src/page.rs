@@ -198,9 +198,12 @@ fn group_row(cluster: &Diagnosis, id: GroupId, group: &Group) -> [Html; 5] {
         Some((node, _)) => text(state.name(node)),
         None => element("b", "problem", [text("none")]),
     };
-    let names = voters.values().map(|node| match state.is_reachable(*node) {
-        true => element("span", "", [text(state.name(*node))]),
-        false => element("s", "problem", [text(state.name(*node))]),
+    let names = voters.values().map(|node| {
+        if state.is_reachable(*node) {
+            element("span", "", [text(state.name(*node))])
+        } else {
+            element("s", "problem", [text(state.name(*node))])
+        }
     });
     let lag = voters
         .iter()

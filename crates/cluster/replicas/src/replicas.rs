@@ -343,9 +343,10 @@ impl Replicas {
                 return self.quarantine(&failure).await;
             }
             tracing::warn!(group = group.0, error = %failure.error, remedy = ?action, "replica failed");
-            let repaired = match is_topology {
-                true => self.repair_topology(action, failure.error).await,
-                false => self.repair_mail(action, failure).await,
+            let repaired = if is_topology {
+                self.repair_topology(action, failure.error).await
+            } else {
+                self.repair_mail(action, failure).await
             };
             match repaired {
                 // It was removed in the meantime.

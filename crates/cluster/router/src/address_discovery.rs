@@ -30,9 +30,10 @@ pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) 
     let (mut search, mut rounds) = (UnreachableNodes::default(), 0_u32);
     loop {
         let missed = book.unreachable_nodes().await;
-        rounds = match search.update(missed, Instant::now()) {
-            true => rounds.saturating_add(1),
-            false => 0,
+        rounds = if search.update(missed, Instant::now()) {
+            rounds.saturating_add(1)
+        } else {
+            0
         };
         for (node, address) in sources.exchange().await {
             if search.since.contains_key(&node) && book.learn(&node, &address) {

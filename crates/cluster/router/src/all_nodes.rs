@@ -163,20 +163,22 @@ impl<T> NodeResponses<T> {
                 error => return Err(error),
             });
         }
-        match causes.is_empty() {
-            true => Err(StoreError::unavailable("no storage node is known")),
-            false => Err(StoreError::Unavailable(
+        if causes.is_empty() {
+            Err(StoreError::unavailable("no storage node is known"))
+        } else {
+            Err(StoreError::Unavailable(
                 format!("{consequence}: {}", causes.join(", ")).into(),
-            )),
+            ))
         }
     }
 
     /// Returns the responses of the nodes that are up, for lists that must work during an outage. The caller has to report the
     /// other nodes.
     fn partial(self) -> Result<Vec<T>, StoreError> {
-        match self.answers.is_empty() {
-            true => self.all("no storage node is available"),
-            false => Ok(self.answers),
+        if self.answers.is_empty() {
+            self.all("no storage node is available")
+        } else {
+            Ok(self.answers)
         }
     }
 }

@@ -72,10 +72,11 @@ async fn wait(node: Arc<dyn StorageNode>, caller: Arc<Mutex<Caller>>) {
         tokio::time::sleep(INTERVAL).await;
         let caller = caller.lock().clone();
         let answered = async {
-            match caller.owner == caller.actor {
-                true => node.quota(&caller).await.map(drop),
+            if caller.owner == caller.actor {
+                node.quota(&caller).await.map(drop)
+            } else {
                 // A watcher of another user's mailbox may not read the quota.
-                false => node.access(&caller, None).await.map(drop),
+                node.access(&caller, None).await.map(drop)
             }
         };
         match tokio::time::timeout(PROBE_TIMEOUT, answered).await {

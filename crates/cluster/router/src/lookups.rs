@@ -36,13 +36,13 @@ impl Router {
         // The record of a source key, which has no domain, stays reserved.
         let is_settled =
             |record: &AddressRecord| record.state != AddressState::Reserved || address.domain().is_none();
-        match record.as_ref().is_some_and(is_settled)
-            || !(was_in_doubt || self.may_lack_records(address.slot()))
+        if record.as_ref().is_some_and(is_settled) || !(was_in_doubt || self.may_lack_records(address.slot()))
         {
-            true => Ok(record),
-            false => Err(StoreError::unavailable(
+            Ok(record)
+        } else {
+            Err(StoreError::unavailable(
                 "the addresses are being checked after a takeover",
-            )),
+            ))
         }
     }
 
@@ -127,9 +127,10 @@ impl Router {
     pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
         self.deferral().check_address(address)?;
         let is_awaited = self.awaits_initial_node() && address.domain().is_some();
-        match is_awaited && self.domain_of(address).await?.is_none() {
-            true => Err(AWAITS_INITIAL_NODE),
-            false => Ok(()),
+        if is_awaited && self.domain_of(address).await?.is_none() {
+            Err(AWAITS_INITIAL_NODE)
+        } else {
+            Ok(())
         }
     }
 }

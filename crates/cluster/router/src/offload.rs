@@ -137,9 +137,10 @@ impl Job {
                 let known = self
                     .await_moves(begun, true, |_| true, &OffloadProgress::default())
                     .await?;
-                match self.in_all_accounts(task, &known).await?.failures.is_empty() {
-                    true => self.step_everywhere(RecallStep::Finish(known.epoch)).await,
-                    false => Ok(()),
+                if self.in_all_accounts(task, &known).await?.failures.is_empty() {
+                    self.step_everywhere(RecallStep::Finish(known.epoch)).await
+                } else {
+                    Ok(())
                 }
             }
             OffloadTask::Resume => {
@@ -152,9 +153,10 @@ impl Job {
                 }
             }
             OffloadTask::TakeOver => {
-                match self.in_groups(task, vec![GroupId(0)]).await?.failures.is_empty() {
-                    true => self.step_everywhere(RecallStep::Cancel).await,
-                    false => Ok(()),
+                if self.in_groups(task, vec![GroupId(0)]).await?.failures.is_empty() {
+                    self.step_everywhere(RecallStep::Cancel).await
+                } else {
+                    Ok(())
                 }
             }
         }
@@ -253,9 +255,10 @@ impl Job {
         }
         let progress = self.in_groups(task, before.slots.groups()).await?;
         let after = self.known_to_nodes(before.epoch, false).await?;
-        match after.moves.is_empty() && after.slots == before.slots {
-            true => Ok(progress),
-            false => Err(SLOTS_MOVE),
+        if after.moves.is_empty() && after.slots == before.slots {
+            Ok(progress)
+        } else {
+            Err(SLOTS_MOVE)
         }
     }
 

@@ -58,9 +58,10 @@ impl Router {
             return Ok(());
         }
         let now = self.backend_for_delivery(recipient.account).await?;
-        match now.as_ref() == Some(backend) {
-            true => Ok(()),
-            false => Err(StoreError::unavailable("the account has moved to another server")),
+        if now.as_ref() == Some(backend) {
+            Ok(())
+        } else {
+            Err(StoreError::unavailable("the account has moved to another server"))
         }
     }
 
@@ -86,9 +87,10 @@ impl Router {
                 }
             }
         }
-        let upload = match local.is_empty() {
-            true => Err(StoreError::unavailable("no recipient")),
-            false => self.begin_delivery(&local, size).await,
+        let upload = if local.is_empty() {
+            Err(StoreError::unavailable("no recipient"))
+        } else {
+            self.begin_delivery(&local, size).await
         };
         let owner = remote
             .keys()

@@ -34,9 +34,10 @@ pub(crate) struct Origin {
 impl Origin {
     /// Returns the size of the next piece. A busy node gets small ones, so that a turn is short.
     fn piece_bytes(&self, wanted: u64) -> u64 {
-        match wanted > PIECE_BYTES_MIN && self.router.lanes_of(self.caller.owner).is_busy() {
-            true => PIECE_BYTES_MIN,
-            false => wanted,
+        if wanted > PIECE_BYTES_MIN && self.router.lanes_of(self.caller.owner).is_busy() {
+            PIECE_BYTES_MIN
+        } else {
+            wanted
         }
     }
 

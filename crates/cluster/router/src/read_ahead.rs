@@ -194,9 +194,10 @@ impl<P: Pieces> Reader<P> {
             if self.is_finished {
                 return;
             }
-            fast_bytes = match drained.elapsed() < FAST_CONSUMER_MAX {
-                true => fast_bytes + self.piece_bytes,
-                false => 0,
+            fast_bytes = if drained.elapsed() < FAST_CONSUMER_MAX {
+                fast_bytes + self.piece_bytes
+            } else {
+                0
             };
             self.resize(match fast_bytes {
                 0 => self.piece_bytes / 2,

@@ -238,9 +238,10 @@ impl TopologyAccess {
     /// majority responds.
     pub async fn clocks(&self) -> Vec<Clocks> {
         let KnownNodes { hosts, .. } = self.known_nodes();
-        let asked = match hosts.is_empty() {
-            true => self.nodes.seeds().await,
-            false => hosts,
+        let asked = if hosts.is_empty() {
+            self.nodes.seeds().await
+        } else {
+            hosts
         };
         let answers = asked
             .iter()
@@ -253,9 +254,10 @@ impl TopologyAccess {
         let by_node: BTreeMap<String, Clocks> = answers
             .filter_map(|described| Some((described.name, described.clocks?)))
             .collect();
-        match by_node.len() * 2 > asked.len() {
-            true => by_node.into_values().collect(),
-            false => Vec::new(),
+        if by_node.len() * 2 > asked.len() {
+            by_node.into_values().collect()
+        } else {
+            Vec::new()
         }
     }
 

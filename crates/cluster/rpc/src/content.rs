@@ -120,16 +120,15 @@ impl ContentClient {
     /// Starts replicating content to the peer.
     #[must_use]
     pub fn replicate(&self, group: GroupId, size: u64) -> Replication {
-        let mode = match size <= WHOLE_BYTES_MAX {
-            true => Mode::Whole(Box::new(Whole {
+        let mode = if size <= WHOLE_BYTES_MAX {
+            Mode::Whole(Box::new(Whole {
                 client: self.clone(),
                 group,
                 pieces: Vec::new(),
-            })),
-            false => {
-                let start = Piece::Start(encode!(ReplicateStart { group, size }));
-                Mode::Chunked(self.channel.upload(content::REPLICATE, piece(start)))
-            }
+            }))
+        } else {
+            let start = Piece::Start(encode!(ReplicateStart { group, size }));
+            Mode::Chunked(self.channel.upload(content::REPLICATE, piece(start)))
         };
         Replication { mode }
     }
@@ -351,9 +350,10 @@ async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent)
         .map(|chunk| unpack(chunk.stored, chunk.size));
     let pieces = futures::stream::iter([Ok(content.octets.into())].into_iter().chain(packed));
     let stored = handler.store(group, size, pieces.boxed()).await?;
-    match stored.0[..] == content.blob[..] {
-        true => Ok(()),
-        false => Err(StoreError::ContentUnavailable),
+    if stored.0[..] == content.blob[..] {
+        Ok(())
+    } else {
+        Err(StoreError::ContentUnavailable)
     }
 }
 

@@ -86,9 +86,10 @@ pub(crate) fn store_error(status: &Status) -> StoreError {
 
 /// Like [`store_error`], for the status of the call itself: a call that was never sent has a known outcome.
 pub(crate) fn call_error(status: &Status) -> StoreError {
-    match was_never_sent(status) {
-        true => Outage::Unreachable.into(),
-        false => store_error(status),
+    if was_never_sent(status) {
+        Outage::Unreachable.into()
+    } else {
+        store_error(status)
     }
 }
 

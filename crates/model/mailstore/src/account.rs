@@ -130,9 +130,12 @@ impl QuotaLimits {
     /// Returns the limits with the storage limit raised by `grace_bytes`, if the account is still below it.
     #[must_use]
     pub fn with_grace(self, usage: &QuotaUsage, grace_bytes: u64) -> Self {
-        let storage_bytes = self.storage_bytes.map(|limit| match usage.storage_bytes < limit {
-            true => limit.saturating_add(grace_bytes),
-            false => limit,
+        let storage_bytes = self.storage_bytes.map(|limit| {
+            if usage.storage_bytes < limit {
+                limit.saturating_add(grace_bytes)
+            } else {
+                limit
+            }
         });
         Self {
             storage_bytes,

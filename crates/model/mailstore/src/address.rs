@@ -94,10 +94,11 @@ impl Address {
         let spelled = |label: fn(&str) -> Option<String>| {
             let labels: Option<Vec<String>> = domain.split('.').map(label).collect();
             let text = format!("{local}@{}", labels?.join("."));
-            match *text == *self.0 {
+            if *text == *self.0 {
                 // Most domains have only one spelling, and SASLprep is the most expensive step here.
-                true => None,
-                false => Self::prepared(&text).filter(|other| other.as_str() == text),
+                None
+            } else {
+                Self::prepared(&text).filter(|other| other.as_str() == text)
             }
         };
         let spellings = [spelled(to_a_label), spelled(to_u_label)];
@@ -247,9 +248,10 @@ fn with_a_labels(address: &str) -> Option<String> {
 /// Converts a domain label to its A-label with Punycode (RFC 3492). The UTS 46 mapping of `idna` is not used: it
 /// changes with the Unicode version, and an address's spelling determines its slot.
 fn to_a_label(label: &str) -> Option<String> {
-    match label.is_ascii() {
-        true => Some(label.to_owned()),
-        false => punycode::encode_str(label).map(|encoded| format!("{ACE_PREFIX}{encoded}")),
+    if label.is_ascii() {
+        Some(label.to_owned())
+    } else {
+        punycode::encode_str(label).map(|encoded| format!("{ACE_PREFIX}{encoded}"))
     }
 }
 

@@ -42,12 +42,13 @@ impl EnvelopeAddress {
     #[must_use]
     pub fn quoted(&self) -> String {
         let Reading { user, at_domain, .. } = self.whole();
-        match user.contains(|c| " \"(),:;<>@[\\]".contains(c)) {
-            true => format!(
+        if user.contains(|c| " \"(),:;<>@[\\]".contains(c)) {
+            format!(
                 "\"{}\"{at_domain}",
                 user.replace('\\', "\\\\").replace('"', "\\\"")
-            ),
-            false => self.0.to_string(),
+            )
+        } else {
+            self.0.to_string()
         }
     }
 
@@ -96,9 +97,10 @@ impl Reading<'_> {
     /// Returns the spellings under which the user may be stored, in lookup order. There are none for a user with a space.
     #[must_use]
     pub fn spellings(&self) -> Vec<Address> {
-        match self.user.contains(char::is_whitespace) {
-            true => Vec::new(),
-            false => Address::candidates(self.bare().as_str()),
+        if self.user.contains(char::is_whitespace) {
+            Vec::new()
+        } else {
+            Address::candidates(self.bare().as_str())
         }
     }
 

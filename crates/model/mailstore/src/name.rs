@@ -114,9 +114,10 @@ impl MailboxName {
 /// Normalises a name or name pattern to the stored form, NFC (RFC 9051 §5.1).
 #[must_use]
 pub fn normal_form(text: &str) -> Cow<'_, str> {
-    match is_nfc(text) {
-        true => text.into(),
-        false => text.nfc().collect(),
+    if is_nfc(text) {
+        text.into()
+    } else {
+        text.nfc().collect()
     }
 }
 

@@ -126,9 +126,10 @@ impl fmt::Display for DsnNotify {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let wanted = NOTIFY_KEYWORDS.iter().filter(|(kind, _)| self.0 & kind.0 != 0);
         let wanted: Vec<&str> = wanted.map(|(_, word)| *word).collect();
-        match wanted.is_empty() {
-            true => formatter.write_str("NEVER"),
-            false => formatter.write_str(&wanted.join(",")),
+        if wanted.is_empty() {
+            formatter.write_str("NEVER")
+        } else {
+            formatter.write_str(&wanted.join(","))
         }
     }
 }

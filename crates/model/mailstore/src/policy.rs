@@ -116,9 +116,10 @@ impl EntryPolicy {
                 ..
             })
         );
-        let special_names = match changes_tree {
-            true => self.special_names.clone(),
-            false => Vec::new(),
+        let special_names = if changes_tree {
+            self.special_names.clone()
+        } else {
+            Vec::new()
         };
         Self {
             special_names,

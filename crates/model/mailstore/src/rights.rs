@@ -109,9 +109,10 @@ impl Rights {
     /// is told that it does not exist (RFC 4314 §6).
     #[must_use]
     pub const fn error_challenge(self) -> Rejection {
-        match self.contains(Self::LOOKUP) {
-            true => Rejection::NotPermitted,
-            false => Rejection::NoSuchMailbox,
+        if self.contains(Self::LOOKUP) {
+            Rejection::NotPermitted
+        } else {
+            Rejection::NoSuchMailbox
         }
     }
 

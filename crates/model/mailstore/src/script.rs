@@ -104,9 +104,10 @@ impl ScriptList {
         if count >= SCRIPTS_MAX {
             return Err(Rejection::TooManyScripts);
         }
-        match bytes + size > SCRIPTS_BYTES_MAX {
-            true => Err(Rejection::OverQuota),
-            false => Ok(()),
+        if bytes + size > SCRIPTS_BYTES_MAX {
+            Err(Rejection::OverQuota)
+        } else {
+            Ok(())
         }
     }
 }

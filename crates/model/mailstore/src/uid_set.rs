@@ -80,9 +80,10 @@ impl UidSet {
         let (mut first, mut last) = (one.min(other), one.max(other));
         // Fast path: most sets are built in ascending order.
         if let Some(top) = self.ranges.last_mut().filter(|top| top.1 < first) {
-            match top.1.next() == Some(first) {
-                true => top.1 = last,
-                false => self.ranges.push((first, last)),
+            if top.1.next() == Some(first) {
+                top.1 = last;
+            } else {
+                self.ranges.push((first, last));
             }
             return;
         }
@@ -161,9 +162,12 @@ impl UidSet {
 /// Formats the UIDs as an IMAP sequence set.
 impl std::fmt::Display for UidSet {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let ranges = self.ranges().map(|(first, last)| match first == last {
-            true => first.get().to_string(),
-            false => format!("{}:{}", first.get(), last.get()),
+        let ranges = self.ranges().map(|(first, last)| {
+            if first == last {
+                first.get().to_string()
+            } else {
+                format!("{}:{}", first.get(), last.get())
+            }
         });
         formatter.write_str(&ranges.collect::<Vec<_>>().join(","))
     }

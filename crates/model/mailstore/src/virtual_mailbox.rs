@@ -124,11 +124,14 @@ impl SavedSearch {
             .filter_map(|entry| Some((entry, entry.mailbox.as_ref()?)));
         let excluded = all.clone().filter(|(_, mailbox)| is_excluded(mailbox));
         let excluded: Vec<&MailboxName> = excluded.map(|(entry, _)| &entry.name).collect();
-        let is_selected = |entry: &TreeEntry| match self.mailboxes.is_empty() {
-            true => !excluded
-                .iter()
-                .any(|name| entry.name == **name || entry.name.is_below(name)),
-            false => self.mailboxes.iter().any(|some| some.contain(entry)),
+        let is_selected = |entry: &TreeEntry| {
+            if self.mailboxes.is_empty() {
+                !excluded
+                    .iter()
+                    .any(|name| entry.name == **name || entry.name.is_below(name))
+            } else {
+                self.mailboxes.iter().any(|some| some.contain(entry))
+            }
         };
         all.filter(|(entry, mailbox)| !mailbox.is_virtual && is_selected(entry))
             .map(|(_, mailbox)| mailbox)

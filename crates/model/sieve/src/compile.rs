@@ -178,9 +178,10 @@ impl<'o> Compiler<'o> {
 
     fn not_required(&self, extension: Extension, at: usize, what: &str) -> Diagnostic {
         let name = extension.name();
-        let advice = match self.options.extensions.has(extension) {
-            true => format!("write require \"{name}\"; at the beginning of the script"),
-            false => "which is not supported".to_owned(),
+        let advice = if self.options.extensions.has(extension) {
+            format!("write require \"{name}\"; at the beginning of the script")
+        } else {
+            "which is not supported".to_owned()
         };
         let joint = if advice.starts_with("write") { ":" } else { "," };
         Diagnostic::missing_extension(

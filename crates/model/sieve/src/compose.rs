@@ -29,9 +29,10 @@ impl Body {
             && text
                 .split(|byte| *byte == b'\n')
                 .all(|line| line.len() <= LINE_BYTES_MAX);
-        let (encoding, bytes) = match is_plain {
-            true => ("7bit", text),
-            false => ("quoted-printable", quoted_printable(&text)),
+        let (encoding, bytes) = if is_plain {
+            ("7bit", text)
+        } else {
+            ("quoted-printable", quoted_printable(&text))
         };
         let fields =
             format!("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: {encoding}\r\n");
@@ -125,9 +126,10 @@ fn quoted_printable(text: &[u8]) -> Vec<u8> {
             out.extend_from_slice(b"=\r\n");
             line_len = 0;
         }
-        match is_plain {
-            true => out.push(*byte),
-            false => out.extend_from_slice(format!("={byte:02X}").as_bytes()),
+        if is_plain {
+            out.push(*byte);
+        } else {
+            out.extend_from_slice(format!("={byte:02X}").as_bytes());
         }
         line_len += width;
         rest = behind;

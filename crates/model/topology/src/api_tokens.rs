@@ -161,9 +161,10 @@ impl Topology {
             let entries: usize = issued.map(ApiToken::entries).sum();
             !customer.domains.is_empty() && entries > (ISSUED_PER_DOMAIN_MAX + 1) * customer.entries()
         };
-        match chain.len() >= CHAIN_TOKENS_MAX || chain.iter().any(is_full) {
-            true => Err(Rejection::TooManyIssued),
-            false => Ok(()),
+        if chain.len() >= CHAIN_TOKENS_MAX || chain.iter().any(is_full) {
+            Err(Rejection::TooManyIssued)
+        } else {
+            Ok(())
         }
     }
 
@@ -184,9 +185,10 @@ impl Topology {
         }
         tokens.insert(token.hash, token);
         let entries: usize = tokens.values().map(ApiToken::entries).sum();
-        match entries <= API_TOKENS_MAX {
-            true => Ok(()),
-            false => Err(Rejection::TooManyTokens),
+        if entries <= API_TOKENS_MAX {
+            Ok(())
+        } else {
+            Err(Rejection::TooManyTokens)
         }
     }
 
@@ -199,9 +201,10 @@ impl Topology {
     pub(crate) fn revoke_api_token(&mut self, name: &str) -> Result<(), Rejection> {
         let before = self.api_tokens.len();
         Arc::make_mut(&mut self.api_tokens).retain(|_, known| !known.stems_from(name));
-        match self.api_tokens.len() < before {
-            true => Ok(()),
-            false => Err(Rejection::NoSuchToken),
+        if self.api_tokens.len() < before {
+            Ok(())
+        } else {
+            Err(Rejection::NoSuchToken)
         }
     }
 }

@@ -266,9 +266,10 @@ fn read_node(wire: proto::Node) -> Result<(NodeId, Node), DecodeError> {
         address: wire.address,
         zone: wire.zone,
         site: sites::read_name(wire.site),
-        disk: match wire.disk.is_empty() {
-            true => None,
-            false => Some(DiskId(fixed(&wire.disk, "disk")?)),
+        disk: if wire.disk.is_empty() {
+            None
+        } else {
+            Some(DiskId(fixed(&wire.disk, "disk")?))
         },
         feature_level_max: FeatureLevel(wire.feature_level_max),
         version: wire.version,
@@ -321,9 +322,10 @@ impl TryFrom<proto::Change> for Change {
 
     fn try_from(wire: proto::Change) -> Result<Self, DecodeError> {
         Ok(Self {
-            reason: match wire.is_switchover {
-                true => ChangeReason::Switchover,
-                false => wire.reason().try_into()?,
+            reason: if wire.is_switchover {
+                ChangeReason::Switchover
+            } else {
+                wire.reason().try_into()?
             },
             add: wire.add.map(ReplicaId),
             remove: wire.remove.map(ReplicaId),

@@ -103,10 +103,12 @@ impl Sites {
     /// Returns the role of a site, as it is printed.
     #[must_use]
     pub fn role(&self, site: &str) -> &'static str {
-        match self.contains(site) {
-            true if self.is_standby(site) => "standby",
-            true => "primary",
-            false => "not added",
+        if !self.contains(site) {
+            "not added"
+        } else if self.is_standby(site) {
+            "standby"
+        } else {
+            "primary"
         }
     }
 
@@ -228,9 +230,10 @@ impl Topology {
             SiteChange::SwitchOver(site) if self.sites.primary == site => self.sites.is_preparing = false,
             SiteChange::SwitchOver(site) if self.sites.is_standby(&site) => {
                 let is_reversal = self.groups.values().any(|group| self.is_switching(group));
-                match is_reversal || self.feature_level < FeatureLevel::STANDBY_SETS {
-                    true => self.sites.change_roles(),
-                    false => self.sites.is_preparing = true,
+                if is_reversal || self.feature_level < FeatureLevel::STANDBY_SETS {
+                    self.sites.change_roles();
+                } else {
+                    self.sites.is_preparing = true;
                 }
             }
             SiteChange::Remove(site) if self.sites.is_standby(&site) => {

@@ -83,9 +83,10 @@ impl Topology {
     /// Returns how many of a group's filled standbys must have a change for the second site to have it.
     #[must_use]
     pub fn standby_quorum(&self, group: &Group) -> usize {
-        match self.feature_level >= FeatureLevel::STANDBY_SETS {
-            true => group.filled_standbys().len() / 2 + 1,
-            false => 1,
+        if self.feature_level >= FeatureLevel::STANDBY_SETS {
+            group.filled_standbys().len() / 2 + 1
+        } else {
+            1
         }
     }
 
@@ -114,9 +115,10 @@ impl Topology {
 
     /// Returns the site for a group's standbys.
     pub(crate) fn standby_site(&self, group: &Group) -> Option<&str> {
-        match self.awaits_swap(group) {
-            true => Some(&self.sites.primary),
-            false => self.sites.standby.as_deref(),
+        if self.awaits_swap(group) {
+            Some(&self.sites.primary)
+        } else {
+            self.sites.standby.as_deref()
         }
     }
 
@@ -138,9 +140,10 @@ impl Topology {
                 node.site == site && !matches!(node.state, NodeState::Leaving | NodeState::Lost)
             });
             let most = nodes.count().min(voters).max(1);
-            match self.feature_level >= FeatureLevel::STANDBY_SETS && (is_switching || id.0 == 0) {
-                true => most,
-                false => most.min(self.sites.standbys as usize),
+            if self.feature_level >= FeatureLevel::STANDBY_SETS && (is_switching || id.0 == 0) {
+                most
+            } else {
+                most.min(self.sites.standbys as usize)
             }
         };
         self.groups

@@ -87,12 +87,13 @@ fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let AccountState::Removed { purge_after } = info.account.state else {
         return Ok(info);
     };
-    let detail = match purge_after == Timestamp(0) {
-        true => "the account is being purged".to_owned(),
-        false => format!(
+    let detail = if purge_after == Timestamp(0) {
+        "the account is being purged".to_owned()
+    } else {
+        format!(
             "the account was removed; the end of its retention period is {}",
             Time::from(purge_after).0
-        ),
+        )
     };
     Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail))
 }

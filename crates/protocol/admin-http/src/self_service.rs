@@ -83,9 +83,10 @@ impl<S: Send + Sync> FromRequest<S> for PasswordChange {
         let form = Form::<Self>::from_request(request, state).await;
         let change = form.map_err(|error| Problem::malformed(error.body_text()))?.0;
         // The decoder replaces what is not UTF-8, which would set another password than the user typed.
-        match change.new_password.contains(char::REPLACEMENT_CHARACTER) {
-            true => Err(Problem::invalid("`new_password` is not UTF-8")),
-            false => Ok(change),
+        if change.new_password.contains(char::REPLACEMENT_CHARACTER) {
+            Err(Problem::invalid("`new_password` is not UTF-8"))
+        } else {
+            Ok(change)
         }
     }
 }

@@ -150,9 +150,10 @@ impl HttpServer {
                 .clone()
                 .layer(from_fn_with_state(Arc::clone(&connection), respond)),
         );
-        let (idle_max, age_max) = match is_proxied && options.keeps_alive {
-            true => (PROXY_IDLE_MAX, options.connection_age_max + PROXY_IDLE_MAX),
-            false => (READ_TIMEOUT, options.connection_age_max),
+        let (idle_max, age_max) = if is_proxied && options.keeps_alive {
+            (PROXY_IDLE_MAX, options.connection_age_max + PROXY_IDLE_MAX)
+        } else {
+            (READ_TIMEOUT, options.connection_age_max)
         };
         let mut stream = guest.stream;
         let mut served = Box::pin(

@@ -114,12 +114,11 @@ impl AccountStore {
                 .call("submit", |caller| {
                     let (command, contents) = (command.clone(), contents.clone());
                     async move {
-                        match contents.is_empty() {
-                            true => mail.submit(&caller, request, command).await,
-                            false => {
-                                mail.submit_with_content(&caller, request, command, contents)
-                                    .await
-                            }
+                        if contents.is_empty() {
+                            mail.submit(&caller, request, command).await
+                        } else {
+                            mail.submit_with_content(&caller, request, command, contents)
+                                .await
                         }
                     }
                 })

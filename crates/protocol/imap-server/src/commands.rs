@@ -143,9 +143,12 @@ async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), 
     let waiting = connection.services.metrics.wait(spec.kind);
     let running = RunningCommand::begin(connection, spec.kind, body.addressing());
     let fetches_content = matches!(&body, CommandBody::Fetch(fetch) if fetch::has_sections(fetch));
-    let failed = |failure| match fetches_content {
-        true => fetch::interrupt(failure),
-        false => failure,
+    let failed = |failure| {
+        if fetches_content {
+            fetch::interrupt(failure)
+        } else {
+            failure
+        }
     };
     let leaves = matches!(
         spec.kind,
@@ -176,9 +179,10 @@ async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), 
         .finish(connection, &tag, result.map_err(failed), sync)
         .await?;
     drop(waiting);
-    match connection.session.is_opening() {
-        true => Box::pin(complete_opening_ahead(connection)).await,
-        false => Ok(()),
+    if connection.session.is_opening() {
+        Box::pin(complete_opening_ahead(connection)).await
+    } else {
+        Ok(())
     }
 }
 

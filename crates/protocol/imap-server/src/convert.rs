@@ -178,9 +178,10 @@ pub(crate) fn wire_special_uses(uses: SpecialUse) -> impl Iterator<Item = wire::
 /// Returns the MAILBOXID (RFC 8474 §4), unique among all that a client can see: mailboxes of different accounts can
 /// have the same number.
 pub(crate) fn mailbox_id(store: &AccountStore, mailbox: MailboxId) -> String {
-    match store.is_own() {
-        true => mailbox.object_id(),
-        false => format!("{}-{}", mailbox.object_id(), store.account()),
+    if store.is_own() {
+        mailbox.object_id()
+    } else {
+        format!("{}-{}", mailbox.object_id(), store.account())
     }
 }
 

@@ -42,11 +42,14 @@ impl Language {
 
     /// Returns the first requested language that is supported (RFC 5255 §3.2).
     pub(crate) fn chosen(ranges: &[LanguageRange]) -> Option<Self> {
-        ranges.iter().find_map(|range| match range.is_any() {
-            true => Some(Self::English),
-            false => Self::ALL
-                .into_iter()
-                .find(|language| range.matches(language.tag())),
+        ranges.iter().find_map(|range| {
+            if range.is_any() {
+                Some(Self::English)
+            } else {
+                Self::ALL
+                    .into_iter()
+                    .find(|language| range.matches(language.tag()))
+            }
         })
     }
 

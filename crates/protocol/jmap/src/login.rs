@@ -86,9 +86,10 @@ pub(crate) struct Session {
 impl Session {
     /// Stops a transfer that has outlasted its login.
     pub(crate) fn check_open(&self) -> Result<(), StoreError> {
-        match self.ended.is_cancelled() {
-            true => Err(StoreError::Unauthorized),
-            false => Ok(()),
+        if self.ended.is_cancelled() {
+            Err(StoreError::Unauthorized)
+        } else {
+            Ok(())
         }
     }
 }
@@ -343,12 +344,15 @@ impl User {
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let in_account = |caller: Arc<Caller>| match caller.owner == self.owner {
-            true => call(caller),
-            false => call(Arc::new(Caller {
-                owner: self.owner,
-                ..Caller::clone(&caller)
-            })),
+        let in_account = |caller: Arc<Caller>| {
+            if caller.owner == self.owner {
+                call(caller)
+            } else {
+                call(Arc::new(Caller {
+                    owner: self.owner,
+                    ..Caller::clone(&caller)
+                }))
+            }
         };
         let result = self.session.storage.call(name, in_account).await;
         // What another account refuses says nothing about the login.

@@ -70,13 +70,14 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
         let _held = (turn, grant);
         respond(&user, request, memory).await
     });
-    match changes {
+    if changes {
         // A request can make several changes, and a client that disconnects must not leave it half done.
-        true => tasks
+        tasks
             .spawn(work)
             .await
-            .map_err(|_| Problem::unavailable("the request was interrupted")),
-        false => Ok(work.await),
+            .map_err(|_| Problem::unavailable("the request was interrupted"))
+    } else {
+        Ok(work.await)
     }
 }
 
@@ -204,9 +205,10 @@ fn parse(text: &[u8]) -> Result<Request, Problem> {
             format!("{unknown:.200} is not supported"),
         ));
     }
-    match request.method_calls.len() > CALLS_MAX {
-        true => Err(Problem::limit("maxCallsInRequest")),
-        false => Ok(request),
+    if request.method_calls.len() > CALLS_MAX {
+        Err(Problem::limit("maxCallsInRequest"))
+    } else {
+        Ok(request)
     }
 }
 
@@ -244,14 +246,13 @@ async fn run(
         method.run(call, arguments).await
     };
     let late = MethodError::unavailable("the request takes too long");
-    let result = match began < until {
-        true => timeout_at(until, work.instrument(span.clone()))
+    let result = if began < until {
+        timeout_at(until, work.instrument(span.clone()))
             .await
-            .unwrap_or(Err(late)),
-        false => {
-            drop(work);
-            Err(late)
-        }
+            .unwrap_or(Err(late))
+    } else {
+        drop(work);
+        Err(late)
     };
     let result = result.map_err(|error| {
         if call.may_have_changed {

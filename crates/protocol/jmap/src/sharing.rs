@@ -118,9 +118,10 @@ impl User {
 
     /// Fails with `accountNotFound` unless the account is the user's own, or shares something with them.
     pub(crate) async fn check_account(&self) -> Result<(), MethodError> {
-        match self.is_guest() {
-            true => self.snapshot(Selection::default()).await.map(drop),
-            false => Ok(()),
+        if self.is_guest() {
+            self.snapshot(Selection::default()).await.map(drop)
+        } else {
+            Ok(())
         }
     }
 
@@ -135,9 +136,10 @@ impl User {
         if access.mailboxes.is_empty() {
             return Err(MethodError::bare("accountNotFound"));
         }
-        let prefix = match self.service.options.public_account.as_ref() == Some(&access.owner) {
-            true => format!("{PUBLIC_FOLDERS}{SEPARATOR}"),
-            false => format!("{OTHER_USERS}{SEPARATOR}{}{SEPARATOR}", access.owner),
+        let prefix = if self.service.options.public_account.as_ref() == Some(&access.owner) {
+            format!("{PUBLIC_FOLDERS}{SEPARATOR}")
+        } else {
+            format!("{OTHER_USERS}{SEPARATOR}{}{SEPARATOR}", access.owner)
         };
         let subscribed = tree.entries.iter().filter(|entry| entry.subscribed);
         let subscribed = subscribed.filter_map(|entry| entry.name.as_str().strip_prefix(&prefix));

@@ -135,12 +135,13 @@ pub(crate) async fn download(
             (CONTENT_TYPE, media_type(query.as_deref().unwrap_or_default())),
             (
                 CONTENT_DISPOSITION,
-                match name.is_empty() {
-                    true => "attachment".to_owned(),
-                    false => format!(
+                if name.is_empty() {
+                    "attachment".to_owned()
+                } else {
+                    format!(
                         "attachment; filename*=UTF-8''{}",
                         utf8_percent_encode(&name, ESCAPED)
-                    ),
+                    )
                 },
             ),
             (CACHE_CONTROL, "private, immutable, max-age=31536000".to_owned()),
@@ -179,9 +180,10 @@ fn media_type(query: &str) -> String {
         && given
             .bytes()
             .all(|byte| (b' '..=b'~').contains(&byte) && byte != b',');
-    match is_plain && essence.is_some_and(|(main, sub)| is_token(main) && is_token(sub)) {
-        true => given.into_owned(),
-        false => OCTETS.to_owned(),
+    if is_plain && essence.is_some_and(|(main, sub)| is_token(main) && is_token(sub)) {
+        given.into_owned()
+    } else {
+        OCTETS.to_owned()
     }
 }
 

@@ -127,9 +127,10 @@ impl Connection {
     /// Fails if a user is already logged in or TLS must be started first.
     pub fn expect_privacy(&self) -> Result<(), Refusal> {
         self.expect_no_login()?;
-        match self.offered().passwords {
-            true => Ok(()),
-            false => Err(Refusal::TlsFirst),
+        if self.offered().passwords {
+            Ok(())
+        } else {
+            Err(Refusal::TlsFirst)
         }
     }
 

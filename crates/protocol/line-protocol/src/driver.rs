@@ -104,9 +104,10 @@ impl<S: Session> Driver<S> {
         // Unauthenticated connections have nothing to lose and are closed first.
         let drain_position = if is_logged_in { *drain_position } else { 0.0 };
         let stopped = async {
-            match has_pending_changes {
-                true => shared.connections.drain.expired().await,
-                false => shared.connections.drain.reaches(drain_position).await,
+            if has_pending_changes {
+                shared.connections.drain.expired().await
+            } else {
+                shared.connections.drain.reaches(drain_position).await
             }
         };
         tokio::select! {

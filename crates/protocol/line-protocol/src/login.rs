@@ -143,9 +143,10 @@ impl<S: Session> SaslPrompter for SessionIo<S> {
         S::write_challenge(&STANDARD.encode(challenge), self.connection.output());
         let line = self.next_command().await?;
         let response = S::challenge_response(line.expose())?;
-        match *response == b"*"[..] {
-            true => Err(Refusal::Cancelled.into()),
-            false => Ok(decode(&response)?),
+        if *response == b"*"[..] {
+            Err(Refusal::Cancelled.into())
+        } else {
+            Ok(decode(&response)?)
         }
     }
 

@@ -151,9 +151,10 @@ impl<S: Session> SessionIo<S> {
     /// Counts an invalid command and closes the connection after too many in a row.
     fn count_syntax_error(&mut self) -> Result<(), Disconnect<S::Reply>> {
         let (options, is_logged_in) = (&self.connection.shared.options, self.connection.login.is_some());
-        let max = match is_logged_in {
-            true => options.bad_commands_max,
-            false => options.bad_commands_before_login_max,
+        let max = if is_logged_in {
+            options.bad_commands_max
+        } else {
+            options.bad_commands_before_login_max
         };
         self.bad_commands += 1;
         if self.bad_commands < max {

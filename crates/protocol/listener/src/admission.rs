@@ -112,9 +112,10 @@ impl Admission {
     /// Admits a session. For a shared address, only the storage's per-account session limit applies.
     #[must_use]
     pub fn log_in(&self, account: AccountId, client: &Client) -> Option<AdmissionPermit> {
-        let max = match client.is_shared {
-            true => usize::MAX,
-            false => self.limits.per_account_and_peer_max,
+        let max = if client.is_shared {
+            usize::MAX
+        } else {
+            self.limits.per_account_and_peer_max
         };
         take(&self.logged_in, (account, client.address), max)
     }

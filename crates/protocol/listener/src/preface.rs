@@ -52,9 +52,10 @@ pub(crate) enum HeaderOutcome {
 impl PrefacedStream {
     /// Returns a stream that first replays bytes already read from it.
     pub(crate) fn resumed(read: BytesMut, stream: Box<dyn ByteStream>) -> Self {
-        let first = match read.is_empty() {
-            true => First::Passed,
-            false => First::Read(read),
+        let first = if read.is_empty() {
+            First::Passed
+        } else {
+            First::Read(read)
         };
         Self { stream, first }
     }
@@ -120,9 +121,10 @@ impl AsyncRead for PrefacedStream {
                 let before = buffer.filled().len();
                 ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
                 this.first = First::Passed;
-                match is_header(buffer.filled().get(before..).unwrap_or_default()) {
-                    true => Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, UnexpectedHeader))),
-                    false => Poll::Ready(Ok(())),
+                if is_header(buffer.filled().get(before..).unwrap_or_default()) {
+                    Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, UnexpectedHeader)))
+                } else {
+                    Poll::Ready(Ok(()))
                 }
             }
         }

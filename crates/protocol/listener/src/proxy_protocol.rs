@@ -66,9 +66,10 @@ fn matches_prefix(bytes: &[u8], prefix: &[u8]) -> bool {
 fn line(bytes: &[u8]) -> Result<Option<(Source, usize)>, HeaderError> {
     let within = bytes.get(..LINE_BYTES_MAX).unwrap_or(bytes);
     let Some(end) = within.windows(2).position(|pair| pair == b"\r\n") else {
-        return match bytes.len() >= LINE_BYTES_MAX {
-            true => Err(HeaderError::TooLong),
-            false => Ok(None),
+        return if bytes.len() >= LINE_BYTES_MAX {
+            Err(HeaderError::TooLong)
+        } else {
+            Ok(None)
         };
     };
     let line = within.get(V1_PREFIX.len()..end).ok_or(HeaderError::Malformed)?;

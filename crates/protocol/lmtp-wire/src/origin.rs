@@ -46,9 +46,10 @@ pub(crate) fn xclient(arguments: &str) -> Result<Option<IpAddr>, CommandError> {
 pub(crate) fn xforward(arguments: &str) -> Result<Vec<Forwarded>, CommandError> {
     let attributes = arguments.split_ascii_whitespace().map(forwarded);
     let attributes: Vec<Forwarded> = attributes.collect::<Result<_, _>>()?;
-    match attributes.is_empty() {
-        true => Err(CommandError::Syntax),
-        false => Ok(attributes),
+    if attributes.is_empty() {
+        Err(CommandError::Syntax)
+    } else {
+        Ok(attributes)
     }
 }
 
@@ -73,9 +74,10 @@ fn address(value: &str) -> Result<IpAddr, CommandError> {
 /// Accepts only values that need no `xtext` encoding (RFC 3461 §4), which holds for the ids that MTAs generate.
 fn queue_id(value: &str) -> Result<QueueId, CommandError> {
     let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'+' && byte != b'=';
-    match (1..=VALUE_BYTES_MAX).contains(&value.len()) && value.bytes().all(is_plain) {
-        true => Ok(QueueId(value.into())),
-        false => Err(CommandError::Syntax),
+    if (1..=VALUE_BYTES_MAX).contains(&value.len()) && value.bytes().all(is_plain) {
+        Ok(QueueId(value.into()))
+    } else {
+        Err(CommandError::Syntax)
     }
 }
 

@@ -142,9 +142,10 @@ impl Lmtp {
 
 /// RFC 5321 §3.1: the greeting may reject the connection.
 async fn reject(mut channel: Channel, limit: Limit) {
-    let text = match limit == Limit::ProxyHeaderOfLmtp {
-        true => "No valid PROXY header from the load balancer",
-        false => "Too many connections, try again later",
+    let text = if limit == Limit::ProxyHeaderOfLmtp {
+        "No valid PROXY header from the load balancer"
+    } else {
+        "Too many connections, try again later"
     };
     let reply = Reply::new(
         ReplyCode::SERVICE_UNAVAILABLE,

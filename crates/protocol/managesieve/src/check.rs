@@ -34,9 +34,10 @@ impl ScriptChecker {
 
     /// Fails if a script of this size is too large.
     pub(crate) fn check_size(&self, size: u64) -> Result<(), Rejection> {
-        match size > self.bytes_max() as u64 {
-            true => Err(Rejection::ScriptTooLarge),
-            false => Ok(()),
+        if size > self.bytes_max() as u64 {
+            Err(Rejection::ScriptTooLarge)
+        } else {
+            Ok(())
         }
     }
 

@@ -102,9 +102,10 @@ impl ManageSieve {
     /// An empty name deactivates all scripts.
     pub(crate) async fn set_active(&self, name: &[u8]) -> Result<Reply, Failure> {
         let scripts = self.scripts()?;
-        let (name, done) = match name.is_empty() {
-            true => (None, "No script is active"),
-            false => (Some(script_name(name)?), "The script is active"),
+        let (name, done) = if name.is_empty() {
+            (None, "No script is active")
+        } else {
+            (Some(script_name(name)?), "The script is active")
         };
         scripts.change(ScriptCommand::Activate(name)).await?;
         Ok(Reply::ok(done))

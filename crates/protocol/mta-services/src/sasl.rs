@@ -100,9 +100,10 @@ impl AuthConnection<'_> {
         let mut text = "VERSION\t1\t2\n".to_owned();
         for name in offered.announced(options) {
             // Postfix filters mechanisms by these properties (`smtpd_sasl_security_options`).
-            let property = match name.starts_with("SCRAM") {
-                true => "mutual-auth",
-                false => "plaintext",
+            let property = if name.starts_with("SCRAM") {
+                "mutual-auth"
+            } else {
+                "plaintext"
             };
             // Writing to a string cannot fail.
             let _ = writeln!(text, "MECH\t{name}\t{property}");
@@ -146,9 +147,10 @@ impl AuthConnection<'_> {
         let offered = Mechanisms::offered(&logins.options, &client, &protection, storage());
         let Some(mechanism) = login.mechanism.filter(|one| offered.has(*one)) else {
             // RFC 8314 §4.1: no password without TLS.
-            let reason = match offered.passwords {
-                true => "Mechanism is not available",
-                false => "Start TLS first",
+            let reason = if offered.passwords {
+                "Mechanism is not available"
+            } else {
+                "Start TLS first"
             };
             return Err(Failure::Refused(None, reason));
         };

@@ -44,11 +44,12 @@ impl BackendLogin {
         // CR or LF would end a command, and NUL a SASL PLAIN field.
         let ends = |byte: &u8| matches!(byte, b'\0' | b'\r' | b'\n');
         let has_delimiter = credentials.parts().iter().any(|part| part.iter().any(ends));
-        match has_delimiter {
-            true => Err(BackendError::Refused(
+        if has_delimiter {
+            Err(BackendError::Refused(
                 "credentials contain NUL, CR or LF".to_owned(),
-            )),
-            false => Ok(credentials),
+            ))
+        } else {
+            Ok(credentials)
         }
     }
 

@@ -161,12 +161,13 @@ impl ImapBackend {
             }
             return Ok(());
         }
-        match TRANSIENT_CODES
+        if TRANSIENT_CODES
             .iter()
             .any(|transient| transient.eq_ignore_ascii_case(name))
         {
-            true => Err(BackendError::Unavailable(text.to_owned())),
-            false => Err(BackendError::Refused(text.to_owned())),
+            Err(BackendError::Unavailable(text.to_owned()))
+        } else {
+            Err(BackendError::Refused(text.to_owned()))
         }
     }
 }

@@ -65,11 +65,12 @@ async fn read_response(connection: &mut LineConnection) -> Result<String, Backen
     }
     let text = line.strip_prefix("-ERR").ok_or(BackendError::Malformed)?.trim();
     let code = text.to_ascii_uppercase();
-    match TRANSIENT_CODES
+    if TRANSIENT_CODES
         .iter()
         .any(|transient| code.starts_with(transient))
     {
-        true => Err(BackendError::Unavailable(text.to_owned())),
-        false => Err(BackendError::Refused(text.to_owned())),
+        Err(BackendError::Unavailable(text.to_owned()))
+    } else {
+        Err(BackendError::Refused(text.to_owned()))
     }
 }

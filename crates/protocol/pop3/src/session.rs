@@ -152,9 +152,10 @@ impl Session for Pop3 {
             let Some(Authenticated { inbox, maildrop }) = open else {
                 return Ok(());
             };
-            let removed = match has_quit {
-                true => inbox.remove(maildrop.mailbox, maildrop.deleted()).await,
-                false => Ok(()),
+            let removed = if has_quit {
+                inbox.remove(maildrop.mailbox, maildrop.deleted()).await
+            } else {
+                Ok(())
             };
             if marks_read
                 && let Err(error) = inbox
@@ -187,16 +188,18 @@ impl Pop3 {
 
     fn last_reply(&mut self) -> Result<Next<Reply>, Failure> {
         let last = self.opened()?.maildrop.last();
-        match self.has_last {
-            true => Ok(ok(last.to_string())),
-            false => Err(Reply::error("LAST is not offered, use UIDL").into()),
+        if self.has_last {
+            Ok(ok(last.to_string()))
+        } else {
+            Err(Reply::error("LAST is not offered, use UIDL").into())
         }
     }
 
     fn delete(&mut self, number: u32) -> Result<Next<Reply>, Failure> {
-        match self.opened()?.maildrop.delete(number) {
-            true => Ok(ok("Message marked for deletion")),
-            false => Err(no_message()),
+        if self.opened()?.maildrop.delete(number) {
+            Ok(ok("Message marked for deletion"))
+        } else {
+            Err(no_message())
         }
     }
 
@@ -242,9 +245,10 @@ impl Pop3 {
         while let Some(piece) = chunk {
             lines.push(&piece, connection.output());
             connection.checkpoint().await?;
-            chunk = match lines.is_open() {
-                true => content.next().await.map_err(|error| cut_short(&error))?,
-                false => None,
+            chunk = if lines.is_open() {
+                content.next().await.map_err(|error| cut_short(&error))?
+            } else {
+                None
             };
         }
         lines.end(connection.output());

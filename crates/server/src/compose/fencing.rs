@@ -57,12 +57,13 @@ pub(super) async fn consult(
     if let Some(testimony) = context.address_book.cluster().later_takeover() {
         fence(replicas, testimony);
     }
-    match replicas.contradiction().is_some() || replicas.is_rolled_back() {
-        true => Err(failure(
+    if replicas.contradiction().is_some() || replicas.is_rolled_back() {
+        Err(failure(
             replicas.await_contradiction().await,
             access.known().get().as_deref(),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -97,9 +98,10 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
 /// A compromised proxy must not be able to stop a cluster permanently.
 fn fence(replicas: &Replicas, testimony: Testimony) {
     let contradiction = Contradiction::Superseded(testimony.takeover);
-    match testimony.is_from_storage {
-        true => replicas.fence(contradiction),
-        false => replicas.fence_provisionally(contradiction),
+    if testimony.is_from_storage {
+        replicas.fence(contradiction);
+    } else {
+        replicas.fence_provisionally(contradiction);
     }
 }
 

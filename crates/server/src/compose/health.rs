@@ -190,9 +190,10 @@ fn leader_state(groups: &[GroupStatus]) -> State {
         .iter()
         .filter(|group| group.leader == LeaderStatus::Unknown);
     let named: Vec<String> = leaderless.map(|group| group.group.0.to_string()).collect();
-    match named.is_empty() {
-        true => State::Good,
-        false => State::Bad(format!("no leader: group {}", named.join(", "))),
+    if named.is_empty() {
+        State::Good
+    } else {
+        State::Bad(format!("no leader: group {}", named.join(", ")))
     }
 }
 

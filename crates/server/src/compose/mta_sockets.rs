@@ -102,9 +102,10 @@ impl MtaSockets {
     ) -> Result<Self, Failure> {
         let listen = &context.settings.listen;
         let (addresses, _) = purpose.endpoints(listen);
-        let addresses = match context.has_role(purpose.role()) {
-            true => addresses,
-            false => &[],
+        let addresses = if context.has_role(purpose.role()) {
+            addresses
+        } else {
+            &[]
         };
         Ok(Self {
             network: bind_all(purpose.name(), addresses, listen.backlog, listener_status)?,

@@ -86,9 +86,10 @@ impl Server {
         time::resume(&context.data);
         time::agree(&access).await;
         let offers = [offer.clone(), admin.clone()];
-        let started = match context.has_role(Role::Storage) {
-            true => Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?),
-            false => None,
+        let started = if context.has_role(Role::Storage) {
+            Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?)
+        } else {
+            None
         };
         let clients = Clients::new(&context.settings, metrics.as_ref())?;
         let storage = match &started {

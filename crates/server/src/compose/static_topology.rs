@@ -46,10 +46,11 @@ impl StaticTopology {
         if nodes.is_empty() {
             nodes.extend(this.clone());
         }
-        let layout = match nodes.is_empty() {
+        let layout = if nodes.is_empty() {
             // A process that has only seeds learns the layout from them.
-            true => Ok(Layout::unknown()),
-            false => Layout::initial(&nodes, settings.storage.groups, voters(settings)),
+            Ok(Layout::unknown())
+        } else {
+            Layout::initial(&nodes, settings.storage.groups, voters(settings))
         };
         Ok(Self {
             this,

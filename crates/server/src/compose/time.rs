@@ -135,9 +135,10 @@ pub async fn keep_synchronized(access: TopologyAccess, data: DataDir) {
     let mut kept_at = None;
     let mut kept_standing = None;
     loop {
-        let pause = match agree(&access).await {
-            true => SYNC_INTERVAL,
-            false => SYNC_RETRY_INTERVAL,
+        let pause = if agree(&access).await {
+            SYNC_INTERVAL
+        } else {
+            SYNC_RETRY_INTERVAL
         };
         let now = host::uptime();
         let standing = Machine::unproven_time().map(|time| (time.since, time.is_slow));

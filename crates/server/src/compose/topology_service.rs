@@ -76,15 +76,14 @@ impl TopologyHandler for TopologyService {
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
-        match replicas::is_announcement_of(name, &command) {
-            true => {
-                self.submit(Submission {
-                    command,
-                    force: false,
-                })
-                .await
-            }
-            false => Err(StoreError::Unauthorized),
+        if replicas::is_announcement_of(name, &command) {
+            self.submit(Submission {
+                command,
+                force: false,
+            })
+            .await
+        } else {
+            Err(StoreError::Unauthorized)
         }
     }
 

@@ -175,9 +175,10 @@ fn spool_options(settings: &Settings, directory: PathBuf) -> SpoolOptions {
         directory,
         is_encrypted: settings.encryption.spool || settings.encryption.keys_file.is_some(),
         memory_bytes_max: limits.append_memory_bytes_max.bytes(),
-        shared_memory_bytes: match settings.is_set("limits.append_memory_bytes_max") {
-            true => 0,
-            false => shared_memory_bytes(settings),
+        shared_memory_bytes: if settings.is_set("limits.append_memory_bytes_max") {
+            0
+        } else {
+            shared_memory_bytes(settings)
         },
         total_bytes_max,
         account_bytes_max: share(limits.spool_bytes_per_account_max),

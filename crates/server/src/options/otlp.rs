@@ -107,13 +107,19 @@ impl<'a> Resolver<'a> {
             self.problems.push(format!("settings: {problem}"));
         }
         let collector = Collector {
-            url: match is_grpc {
-                true if url.contains("://") => url.to_owned(),
-                true if is_insecure == Some(true) => format!("http://{url}"),
-                true => format!("https://{url}"),
+            url: if is_grpc {
+                if url.contains("://") {
+                    url.to_owned()
+                } else if is_insecure == Some(true) {
+                    format!("http://{url}")
+                } else {
+                    format!("https://{url}")
+                }
+            } else if source.contains(&signal.word().to_uppercase()) {
                 // The variable of one signal is the whole URL.
-                false if source.contains(&signal.word().to_uppercase()) => url.to_owned(),
-                false => format!("{}/v1/{signal}", url.trim_end_matches('/')),
+                url.to_owned()
+            } else {
+                format!("{}/v1/{signal}", url.trim_end_matches('/'))
             },
             is_grpc,
             timeout: timeout.unwrap_or(telemetry.export_timeout),

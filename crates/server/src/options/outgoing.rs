@@ -85,13 +85,14 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         )];
     };
     let is_local = tls::is_loopback_host(host);
-    match submission.tls == SmarthostTls::None && submission.user.is_some() && !is_local {
-        true => vec![
+    if submission.tls == SmarthostTls::None && submission.user.is_some() && !is_local {
+        vec![
             "settings: `submission.tls`: the password would be sent in clear text; use \"starttls\" or \
              \"implicit\""
                 .to_owned(),
-        ],
-        false => Vec::new(),
+        ]
+    } else {
+        Vec::new()
     }
 }
 

@@ -58,9 +58,10 @@ pub fn backends(settings: &Settings) -> Result<Option<BackendOptions>, Failure> 
             pop3: passthrough.pop3_port,
             managesieve: passthrough.managesieve_port,
         },
-        tls_mode: match passthrough.starttls {
-            true => BackendTlsMode::StartTls,
-            false => BackendTlsMode::Implicit,
+        tls_mode: if passthrough.starttls {
+            BackendTlsMode::StartTls
+        } else {
+            BackendTlsMode::Implicit
         },
         tls: tls_client(settings)?,
         master: master.map(|(user, password)| BackendMasterUser {

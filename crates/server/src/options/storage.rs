@@ -244,9 +244,10 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
 
 /// A refresh is part of SELECT and STATUS, for which clients do not wait as long as for a search.
 fn refresh_timeout(settings: &Settings) -> Duration {
-    match settings.is_set("limits.command_cpu_max") {
-        true => settings.limits.command_cpu_max,
-        false => Duration::from_secs(10),
+    if settings.is_set("limits.command_cpu_max") {
+        settings.limits.command_cpu_max
+    } else {
+        Duration::from_secs(10)
     }
 }
 

@@ -51,9 +51,10 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
 /// Returns an ID that no other process has, and that survives a restart. Every standalone server is `node-1`, and processes on one
 /// machine differ in their data directories.
 fn instance_id(name: &str, host: &str, data_dir: &Path) -> String {
-    let mut id = match name.eq_ignore_ascii_case(host) {
-        true => name.to_owned(),
-        false => format!("{name}@{host}"),
+    let mut id = if name.eq_ignore_ascii_case(host) {
+        name.to_owned()
+    } else {
+        format!("{name}@{host}")
     };
     let data_dir = std::path::absolute(data_dir).unwrap_or_default();
     if data_dir != Path::new(USUAL_DATA_DIR) {

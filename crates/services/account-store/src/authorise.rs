@@ -84,9 +84,10 @@ impl AccountStore {
     /// [`StoreError::Unauthorized`] for every failure.
     pub fn authorise_own_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
         let claims = self.any_session(caller)?;
-        match caller.owner == caller.actor {
-            true => Ok(claims),
-            false => Err(StoreError::Unauthorized),
+        if caller.owner == caller.actor {
+            Ok(claims)
+        } else {
+            Err(StoreError::Unauthorized)
         }
     }
 

@@ -60,9 +60,10 @@ impl AccountStore {
         loop {
             let (content, call) = (GroupContent::after(self, owner, &tried), read.clone());
             let work = move || (call(&content), content.take_missing());
-            let (result, missing) = match is_search {
-                true => self.body_pool().run(owner.1, work).await?,
-                false => self.content_pool().run(work).await?,
+            let (result, missing) = if is_search {
+                self.body_pool().run(owner.1, work).await?
+            } else {
+                self.content_pool().run(work).await?
             };
             if !self.fetch_all(is_search, owner, missing, &mut tried).await? {
                 return result;
@@ -304,9 +305,10 @@ impl ContentReader for GroupContent {
             return Ok(summary);
         }
         let content = self.store.content_store();
-        let summary = match self.is_interactive {
-            true => content.summary_for_search(self.group, blob),
-            false => content.summary_for_scan(self.group, blob),
+        let summary = if self.is_interactive {
+            content.summary_for_search(self.group, blob)
+        } else {
+            content.summary_for_scan(self.group, blob)
         };
         self.or_offloaded(blob, summary)
     }

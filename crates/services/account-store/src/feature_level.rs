@@ -50,17 +50,19 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
         return Ok(());
     }
     let (names, refusal) = names(command);
-    match names.iter().any(|name| name.has_wildcard()) {
-        true => Err(refusal),
-        false => Ok(()),
+    if names.iter().any(|name| name.has_wildcard()) {
+        Err(refusal)
+    } else {
+        Ok(())
     }
 }
 
 /// Rejects a guard that some node would ignore at this level, with a retryable error.
 pub(crate) fn check_guard(guard: &Guard, level: FeatureLevel) -> Result<(), StoreError> {
-    match guard.conditions.is_empty() || level >= FeatureLevel::EMAIL_EDITS {
-        true => Ok(()),
-        false => Err(TOO_EARLY),
+    if guard.conditions.is_empty() || level >= FeatureLevel::EMAIL_EDITS {
+        Ok(())
+    } else {
+        Err(TOO_EARLY)
     }
 }
 

@@ -110,8 +110,8 @@ impl AccountStore {
     pub fn attribution_of(&self, caller: &Caller) -> Result<Attribution, StoreError> {
         let claims = self.any_session(caller)?;
         let is_owner = caller.owner == caller.actor;
-        let actor = match is_owner {
-            true => Actor {
+        let actor = if is_owner {
+            Actor {
                 party: claims
                     .master
                     .as_ref()
@@ -130,13 +130,14 @@ impl AccountStore {
                     .unwrap_or_default(),
                 app_password: String::new(),
                 app_password_number: claims.app_password.map(|number| number.0),
-            },
-            false => Actor {
+            }
+        } else {
+            Actor {
                 party: Party::OtherUser.into(),
                 name: caller.actor.to_string(),
                 protocol: claims.protocol,
                 ..Actor::default()
-            },
+            }
         };
         Ok(Attribution {
             actor: Some(actor),

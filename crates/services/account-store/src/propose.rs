@@ -138,10 +138,13 @@ impl AccountStore {
             let is_transfer = matches!(command.without_context(), Command::Transfer(_));
             let is_unconfirmed = |blob: &BlobId| {
                 let is_inline = inline_blobs.iter().any(|inline_blob| inline_blob.blob == *blob);
-                let is_safe = || match is_transfer {
-                    // It was already replicated to a quorum, or the group had it before.
-                    true => content.has(group, *blob),
-                    false => content.is_replicated(group, *blob),
+                let is_safe = || {
+                    if is_transfer {
+                        // It was already replicated to a quorum, or the group had it before.
+                        content.has(group, *blob)
+                    } else {
+                        content.is_replicated(group, *blob)
+                    }
                 };
                 !is_inline && !is_safe()
             };
@@ -280,11 +283,12 @@ impl AccountStore {
 
     /// Adds the Trash allowance to a COPY and lets RENAME keep INBOX, once every node supports both.
     fn with_safeguards(&self, command: Command) -> Command {
-        match self.feature_level() >= FeatureLevel::SAFEGUARDS {
-            true => command
+        if self.feature_level() >= FeatureLevel::SAFEGUARDS {
+            command
                 .keeping_inbox()
-                .with_trash_allowance(self.options().trash_allowance),
-            false => command,
+                .with_trash_allowance(self.options().trash_allowance)
+        } else {
+            command
         }
     }
 
@@ -311,9 +315,10 @@ fn check_readable(entry: &Entry) -> Result<(), StoreError> {
         entry.command.without_context(),
         Command::Mailbox(MailboxCommand::Annotate(annotate)) if annotate.search.is_some()
     );
-    match has_search && codec::decode_entry(codec::encode_entry(entry)).is_err() {
-        true => Err(StoreError::limit("a saved search is nested too deeply")),
-        false => Ok(()),
+    if has_search && codec::decode_entry(codec::encode_entry(entry)).is_err() {
+        Err(StoreError::limit("a saved search is nested too deeply"))
+    } else {
+        Ok(())
     }
 }
 

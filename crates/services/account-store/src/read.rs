@@ -31,9 +31,10 @@ impl AccountStore {
         T: Send + 'static,
         Q: FnOnce(&dyn ReadRows) -> Result<T, StoreError> + Send + 'static,
     {
-        let effort = match count <= FEW_MESSAGES {
-            true => CallCost::Short,
-            false => CallCost::Long,
+        let effort = if count <= FEW_MESSAGES {
+            CallCost::Short
+        } else {
+            CallCost::Long
         };
         let subject = Subject::Account(account);
         self.query_linearizable(effort, self.group_of_subject(&subject), subject, query)

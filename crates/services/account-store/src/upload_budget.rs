@@ -57,9 +57,10 @@ impl AccountStore {
             // A disk at its reserve refuses the upload with a better reason.
             let is_limited = budgets.upload_factor > 0 && share > 0;
             let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));
-            let bucket = match owner == user {
-                true => Bucket::Uploads,
-                false => Bucket::GuestUploads,
+            let bucket = if owner == user {
+                Bucket::Uploads
+            } else {
+                Bucket::GuestUploads
             };
             Ok(UploadBudget {
                 store: self.clone(),

@@ -75,9 +75,10 @@ fn expected_state(address: &Address, info: &AccountInfo) -> Option<AddressState>
 
 /// Refuses an address at which no mail could arrive.
 pub(crate) fn check_new_address(address: &Address) -> Result<(), Rejection> {
-    match address.as_str().len() > NEW_ADDRESS_BYTES_MAX {
-        true => Err(Rejection::UnusableAddress),
-        false => Ok(()),
+    if address.as_str().len() > NEW_ADDRESS_BYTES_MAX {
+        Err(Rejection::UnusableAddress)
+    } else {
+        Ok(())
     }
 }
 
@@ -87,12 +88,13 @@ impl AccountRouter {
     /// # Errors
     /// [`Rejection::UnusableAddress`] if no mail could arrive at it, or a login would split it in two.
     pub fn check_new_login(&self, address: &Address) -> Result<(), Rejection> {
-        match self
+        if self
             .master_separator()
             .is_some_and(|separator| address.as_str().contains(separator))
         {
-            true => Err(Rejection::UnusableAddress),
-            false => check_new_address(address),
+            Err(Rejection::UnusableAddress)
+        } else {
+            check_new_address(address)
         }
     }
 
@@ -166,9 +168,10 @@ impl AccountRouter {
         let Some(record) = self.address_record(address).await? else {
             return Ok(AccountCreation::New(AccountId(self.random())));
         };
-        match self.is_unfinished(&record).await? {
-            true => Ok(AccountCreation::Resumed(record.account)),
-            false => Err(Rejection::AddressTaken.into()),
+        if self.is_unfinished(&record).await? {
+            Ok(AccountCreation::Resumed(record.account))
+        } else {
+            Err(Rejection::AddressTaken.into())
         }
     }
 

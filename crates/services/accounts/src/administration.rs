@@ -273,10 +273,11 @@ impl Administration for AccountRouter {
 
     async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
         let info = self.stored_account(account).await?;
-        let change = match self.has_identities(&info.account.address).await? {
-            true => LoginChange::ChangeRules(change),
+        let change = if self.has_identities(&info.account.address).await? {
+            LoginChange::ChangeRules(change)
+        } else {
             // Below feature level 12, an entry can only replace all rules.
-            false => LoginChange::SetRules(change.applied_to(&info.login_rules)),
+            LoginChange::SetRules(change.applied_to(&info.login_rules))
         };
         self.change_login(info.account.id, change).await
     }

@@ -108,9 +108,10 @@ impl AccountRouter {
             AccountState::Suspended => is_rename && !account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER),
         };
         let domain = self.domain_of(&account.address).await?;
-        match is_imposed || domain.is_some_and(|domain| domain.settings.is_suspended) {
-            true => Err(BorderError::ImposedBySite.into()),
-            false => Ok(()),
+        if is_imposed || domain.is_some_and(|domain| domain.settings.is_suspended) {
+            Err(BorderError::ImposedBySite.into())
+        } else {
+            Ok(())
         }
     }
 
@@ -162,21 +163,21 @@ impl AccountRouter {
             return Ok(Some(false));
         };
         let found = self.look_up_domain(&name).await?;
-        Ok(match found.keeps_borders && found.is_complete {
-            true => found.domain.map(|domain| domain.policy_version > than.0),
-            false => Some(false),
+        Ok(if found.keeps_borders && found.is_complete {
+            found.domain.map(|domain| domain.policy_version > than.0)
+        } else {
+            Some(false)
         })
     }
 
     /// Returns what an identity source determines for an account.
     pub(crate) async fn values_from_source(&self, info: &AccountInfo) -> Result<SourceValues, StoreError> {
         let account = info.account.id;
-        match self.keeps_borders(&info.account.address).await? {
-            true => {
-                self.at_leader(account, |node| async move { node.source_values(account).await })
-                    .await
-            }
-            false => Ok(SourceValues::default()),
+        if self.keeps_borders(&info.account.address).await? {
+            self.at_leader(account, |node| async move { node.source_values(account).await })
+                .await
+        } else {
+            Ok(SourceValues::default())
         }
     }
 

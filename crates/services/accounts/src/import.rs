@@ -187,10 +187,11 @@ impl AccountRouter {
     ) -> Result<ImportReply, StoreError> {
         // Before any batch, so that the caller can repeat the call.
         Box::pin(self.await_room(self.group_at(account))).await?;
-        let concurrency = match origin.is_none() && messages.iter().all(|message| message.uid.is_some()) {
-            true => CONCURRENT_BATCHES_MAX,
+        let concurrency = if origin.is_none() && messages.iter().all(|message| message.uid.is_some()) {
+            CONCURRENT_BATCHES_MAX
+        } else {
             // Arrival order determines their order in the mailbox.
-            false => 1,
+            1
         };
         let mut identities = identities.into_iter();
         let identified = |batch: Vec<MessageWithContent>| {

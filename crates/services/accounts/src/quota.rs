@@ -72,9 +72,10 @@ impl AccountRouter {
     async fn replace_limits(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
         let limits = change.applied_to(account.limits);
         let [set, undo] = [limits, account.limits].map(AccountCommand::SetLimits);
-        match change.keeps_storage {
-            true => self.propose_account(account.id, set).await.map(drop),
-            false => self.commit_within_domain(account, limits, set, undo).await,
+        if change.keeps_storage {
+            self.propose_account(account.id, set).await.map(drop)
+        } else {
+            self.commit_within_domain(account, limits, set, undo).await
         }
     }
 

@@ -31,9 +31,10 @@ impl AccountRouter {
             let change = AccountCommand::SetAddress(address.clone());
             Box::pin(self.change_address(&before, &address, change)).await?;
         }
-        let policy = match DomainName::of(old) == DomainName::of(&address) {
-            true => before.domain_policy,
-            false => DomainPolicy::default(),
+        let policy = if DomainName::of(old) == DomainName::of(&address) {
+            before.domain_policy
+        } else {
+            DomainPolicy::default()
         };
         self.adopt_policy(&address, account, policy).await?;
         // If an earlier attempt got this far without a record, only the selector still has the old address.

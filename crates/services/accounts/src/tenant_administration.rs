@@ -269,11 +269,12 @@ impl AccountRouter {
         }
         // Drops the entries that interrupted operations have left. Those that stay belong to one in progress.
         self.reconcile_domain(domain).await?;
-        match self.domain_show(name).await?.has_members() {
-            false => Ok(()),
-            true => Err(StoreError::unavailable(
+        if self.domain_show(name).await?.has_members() {
+            Err(StoreError::unavailable(
                 "an account of the domain has just changed; try again in five minutes",
-            )),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -270,9 +270,10 @@ fn one_or_all(account: Option<&AccountSelector>) -> Target<'_> {
 
 /// A caller who may filter by sender or subject can read them, one guess at a time.
 fn undeleting<'a>(need: Need, account: &'a AccountSelector, query: &DeletedQuery) -> Call<'a> {
-    let call = match query.sender.is_some() || query.subject.is_some() {
-        true => logged(Site, Account(account)),
-        false => logged(need, Account(account)).or_owner(),
+    let call = if query.sender.is_some() || query.subject.is_some() {
+        logged(Site, Account(account))
+    } else {
+        logged(need, Account(account)).or_owner()
     };
     call.with_any(query.mailbox.as_ref())
 }
@@ -327,12 +328,13 @@ fn target_of(scope: &AccountScope) -> Target<'_> {
 /// A domain's own administrators set its default quota, but not the limits that the site sets for it.
 fn for_fields(fields: &[DomainField]) -> Need {
     use DomainField::{DefaultMailboxes, DefaultMessages, DefaultStorage};
-    match fields
+    if fields
         .iter()
         .all(|field| matches!(field, DefaultStorage | DefaultMessages | DefaultMailboxes))
     {
-        true => Provision,
-        false => Site,
+        Provision
+    } else {
+        Site
     }
 }
 

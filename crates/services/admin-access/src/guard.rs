@@ -132,9 +132,10 @@ impl Guard {
     pub(crate) async fn admit(&self, action: &'static str, call: Call<'_>) -> Result<Permit<'_>, StoreError> {
         let decision = self.ports.policy.check(&self.authority, &call).await;
         let is_denied = decision == Err(StoreError::Unauthorized);
-        let entry = match call.is_audited || is_denied {
-            true => Some(self.entry(action, call).await),
-            false => None,
+        let entry = if call.is_audited || is_denied {
+            Some(self.entry(action, call).await)
+        } else {
+            None
         };
         let Err(error) = decision else {
             return Ok(Permit {

@@ -76,9 +76,10 @@ impl Guard {
             .admit("token_revoke", logged(Need::View, Target::OwnDomains).with(name))
             .await?;
         let is_own = name == caller.name || name.starts_with(&caller.name_for_issued(""));
-        permit.finish_token(match is_own || caller.role == AdminRole::SiteAdmin {
-            true => store.submit(Command::RevokeApiToken(name.to_owned())).await,
-            false => Ok(Err(Rejection::NoSuchToken)),
+        permit.finish_token(if is_own || caller.role == AdminRole::SiteAdmin {
+            store.submit(Command::RevokeApiToken(name.to_owned())).await
+        } else {
+            Ok(Err(Rejection::NoSuchToken))
         })
     }
 }

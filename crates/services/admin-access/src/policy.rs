@@ -100,9 +100,10 @@ impl Directory for std::sync::Arc<dyn Administration> {
 }
 
 fn current_address(info: AccountInfo) -> Result<Address, StoreError> {
-    match info.account.marks.has(AccountMarks::FORMER) {
-        true => Err(Rejection::NoSuchAccount.into()),
-        false => Ok(info.account.address),
+    if info.account.marks.has(AccountMarks::FORMER) {
+        Err(Rejection::NoSuchAccount.into())
+    } else {
+        Ok(info.account.address)
     }
 }
 

@@ -56,9 +56,10 @@ impl Authenticator {
             let has_name = |found: Account| {
                 found.state == AccountState::Active && Some(found.address) == Address::parse(&request.user)
             };
-            match found.await?.is_some_and(has_name) {
-                true => self.begin_login(Some(account), request).await,
-                false => Err(Rejection::NoSuchAccount.into()),
+            if found.await?.is_some_and(has_name) {
+                self.begin_login(Some(account), request).await
+            } else {
+                Err(Rejection::NoSuchAccount.into())
             }
         })
     }

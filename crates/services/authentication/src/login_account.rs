@@ -41,9 +41,10 @@ impl LoginAccount {
             .iter()
             .find(|password| Some(password.number) == app);
         let is_for_mail = !Protocols::manages_credentials(request.protocol);
-        match app.is_none_or(|app| is_for_mail && app.protocols.contains(request.protocol)) {
-            true => Ok(()),
-            false => Err(LoginRule::Protocol),
+        if app.is_none_or(|app| is_for_mail && app.protocols.contains(request.protocol)) {
+            Ok(())
+        } else {
+            Err(LoginRule::Protocol)
         }
     }
 }

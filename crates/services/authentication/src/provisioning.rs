@@ -93,13 +93,12 @@ impl Provisioner {
         // Deliveries look the user up by this address. If the source cannot find them by it, all their mail would be
         // rejected.
         let found = self.find_recipient(&profile.address, None).await?;
-        let credentials = match found.is_some_and(|found| found.address == profile.address) {
-            true => sasl::credentials_at_source(),
-            false => {
-                let address = &profile.address;
-                tracing::warn!(%address, "the identity source does not find the user by their mail address");
-                Credentials::default()
-            }
+        let credentials = if found.is_some_and(|found| found.address == profile.address) {
+            sasl::credentials_at_source()
+        } else {
+            let address = &profile.address;
+            tracing::warn!(%address, "the identity source does not find the user by their mail address");
+            Credentials::default()
         };
         self.account_for(profile, credentials).await
     }
@@ -166,16 +165,18 @@ impl Provisioner {
             address: profile.address,
             credentials,
             quota_bytes: profile.quota_bytes,
-            aliases: match may_have_aliases {
-                true => profile.aliases,
-                false => Vec::new(),
+            aliases: if may_have_aliases {
+                profile.aliases
+            } else {
+                Vec::new()
             },
         };
         let router = self.store.router()?;
         let record = Box::pin(router.find_or_provision(&account)).await?;
-        match Address::candidates(account.address.as_str()).contains(&record.address) {
-            true => Ok(record),
-            false => Err(report_alias(record.account, &account.address)),
+        if Address::candidates(account.address.as_str()).contains(&record.address) {
+            Ok(record)
+        } else {
+            Err(report_alias(record.account, &account.address))
         }
     }
 
@@ -236,9 +237,10 @@ impl Provisioner {
         if !has_address(account, &profile.address) || profile.conflicts_with(account) {
             return Ok(());
         }
-        let is_due = match sasl::are_at_source(&account.credentials) {
-            true => profile.key.is_some() && profile.key != account.credentials.source_key(),
-            false => account.credentials == Credentials::default(),
+        let is_due = if sasl::are_at_source(&account.credentials) {
+            profile.key.is_some() && profile.key != account.credentials.source_key()
+        } else {
+            account.credentials == Credentials::default()
         };
         if is_due && self.store.feature_level() >= FeatureLevel::POLICIES {
             match Box::pin(self.tie(account)).await {

@@ -28,9 +28,10 @@ impl Authenticator {
     ) -> BoxFuture<'a, Result<BoxStream<SessionNotice>, StoreError>> {
         Box::pin(async move {
             let claims = self.store.authorise_own_session(caller)?;
-            let registered = match self.store.sessions().contains(caller.session) {
-                true => None,
-                false => Some(self.register_again(caller, claims.clone()).await?),
+            let registered = if self.store.sessions().contains(caller.session) {
+                None
+            } else {
+                Some(self.register_again(caller, claims.clone()).await?)
             };
             let notices = self.store.sessions().notices(caller.session);
             let notices = notices.ok_or(StoreError::Unauthorized)?;

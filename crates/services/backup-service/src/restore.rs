@@ -175,9 +175,10 @@ impl Restorer {
             account: &account,
             state: &state,
             group: &group,
-            known: match is_known {
-                true => self.known(&state, latest.as_ref()),
-                false => ClientKnowledge::Nothing,
+            known: if is_known {
+                self.known(&state, latest.as_ref())
+            } else {
+                ClientKnowledge::Nothing
             },
             purge_after: None,
         };
@@ -338,9 +339,10 @@ impl Restorer {
                 messages,
             });
         }
-        match target.step.waiting == 0 && !uids.is_empty() {
-            true => Err(Rejection::NoSuchMessage.into()),
-            false => Ok(wanted),
+        if target.step.waiting == 0 && !uids.is_empty() {
+            Err(Rejection::NoSuchMessage.into())
+        } else {
+            Ok(wanted)
         }
     }
 
@@ -532,11 +534,10 @@ impl Restorer {
         let is_partial = target.is_partial && self.request.mailbox.is_none();
         let can_record = self.service.backups.store.feature_level() >= FeatureLevel::SAFEGUARDS;
         if is_partial && !saved.account.is_being_restored() {
-            target.note(match can_record {
-                true => "once the cause is fixed, the same command adds what is missing",
-                false => {
-                    "once the cause is fixed, restore this address with --in-place to add what is missing"
-                }
+            target.note(if can_record {
+                "once the cause is fixed, the same command adds what is missing"
+            } else {
+                "once the cause is fixed, restore this address with --in-place to add what is missing"
             });
         }
         Restoration {
@@ -556,9 +557,10 @@ impl Restorer {
 
     /// Changes the target account, except in a dry run.
     async fn change(&self, target: &Target, command: Command) -> Result<(), StoreError> {
-        match self.request.is_dry_run {
-            true => Ok(()),
-            false => self.service.router.restore_part(target.id, command).await,
+        if self.request.is_dry_run {
+            Ok(())
+        } else {
+            self.service.router.restore_part(target.id, command).await
         }
     }
 }

@@ -105,9 +105,10 @@ impl Evidence {
         };
         // Groups can be added later, so any number up to `last` may be the initial one.
         let is_plausible = |count| self.has_moves || self.chance(count, greater) >= CHANCE_MIN;
-        match self.fitting(1..=last).any(is_plausible) {
-            true => GroupCount::Ambiguous(greater),
-            false => GroupCount::AtLeast(greater),
+        if self.fitting(1..=last).any(is_plausible) {
+            GroupCount::Ambiguous(greater)
+        } else {
+            GroupCount::AtLeast(greater)
         }
     }
 
@@ -169,9 +170,10 @@ fn lost_log_start(files: &TimelineFiles) -> Option<SegmentName> {
     let complete = files.runs.iter().filter(|run| run.is_complete);
     let (run, _) = complete.clone().zip(complete.skip(1)).find(|(run, next)| {
         let is_expired_with_gap = files.segments.len() > 1 && first.last.index <= next.from.index;
-        let resumed = match is_expired_with_gap {
-            true => first.time.min(next.ended),
-            false => next.ended,
+        let resumed = if is_expired_with_gap {
+            first.time.min(next.ended)
+        } else {
+            next.ended
         };
         first.first > run.from.index.saturating_add(1) && day(resumed) <= day(run.ended)
     })?;

@@ -212,9 +212,10 @@ impl Repository {
                 owners.push(id);
             }
         }
-        match owners.is_empty() {
-            true => Err(not_found(coverage.damage)),
-            false => Ok(owners),
+        if owners.is_empty() {
+            Err(not_found(coverage.damage))
+        } else {
+            Ok(owners)
         }
     }
 
@@ -283,8 +284,9 @@ async fn state_with(
 }
 
 fn not_found(damage: BTreeSet<crate::Damage>) -> Error {
-    match damage.is_empty() {
-        true => Error::NoSuchAccount,
-        false => Error::Unrestorable(damage.into_iter().collect()),
+    if damage.is_empty() {
+        Error::NoSuchAccount
+    } else {
+        Error::Unrestorable(damage.into_iter().collect())
     }
 }

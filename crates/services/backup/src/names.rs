@@ -92,9 +92,10 @@ impl RunName {
 impl fmt::Display for SegmentName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (first, Position { term, index }) = (self.first, self.last);
-        match self.is_gap() {
-            true => write!(formatter, "{first:016x}-*"),
-            false => write!(formatter, "{first:016x}-{index:x}-{term:x}-{:012x}", self.time.0),
+        if self.is_gap() {
+            write!(formatter, "{first:016x}-*")
+        } else {
+            write!(formatter, "{first:016x}-{index:x}-{term:x}-{:012x}", self.time.0)
         }
     }
 }

@@ -108,9 +108,10 @@ impl GroupFiles {
         for (line, TimelineFiles { runs, segments }) in self.catalog().await?.lines {
             let runs: Vec<RunName> = runs.into_iter().filter(|run| run.is_complete).collect();
             for (since, upto) in spans(&runs, &segments) {
-                match since == upto {
-                    true => overview.states.push(since),
-                    false => overview.pitr_windows.push((since, upto)),
+                if since == upto {
+                    overview.states.push(since);
+                } else {
+                    overview.pitr_windows.push((since, upto));
                 }
             }
             // Count the accounts of the newest readable run.

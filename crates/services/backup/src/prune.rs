@@ -303,9 +303,10 @@ impl GroupFiles {
             // Keep the last segment: it shows where the timeline resumes.
             let last = segments.last().copied();
             for segment in segments {
-                match plan.is_needed(*line, &segment) || Some(segment) == last {
-                    true => plan.kept.segments.push((*line, segment)),
-                    false => plan.expired.segments.push((*line, segment)),
+                if plan.is_needed(*line, &segment) || Some(segment) == last {
+                    plan.kept.segments.push((*line, segment));
+                } else {
+                    plan.expired.segments.push((*line, segment));
                 }
             }
         }
@@ -393,19 +394,18 @@ fn select_for_repacking(
             .share_of(|name| live.contains(&short(name)) && !found.contains(&short(name)));
         let is_sparse = share < LIVE_FRACTION_MIN;
         if is_sparse && pack.file.written < now.before(GRACE_PERIOD) {
-            match share > 0.0 {
-                true => sources.push(pack),
-                false => unused.push(pack.file.id),
+            if share > 0.0 {
+                sources.push(pack);
+            } else {
+                unused.push(pack.file.id);
             }
             continue;
         }
         found.extend(pack.index.names().map(|name| short(&name)));
-        match !is_sparse
-            && pack.file.bytes < SMALL_PACK_BYTES
-            && pack.file.written < now.before(MERGE_AGE_MIN)
-        {
-            true => small.push(pack),
-            false => kept.push(pack),
+        if !is_sparse && pack.file.bytes < SMALL_PACK_BYTES && pack.file.written < now.before(MERGE_AGE_MIN) {
+            small.push(pack);
+        } else {
+            kept.push(pack);
         }
     }
     let count = merge_count(small.iter().rev().map(|pack| pack.file.bytes));

@@ -99,9 +99,10 @@ impl GroupFiles {
                     writer: self.writer_id(),
                     began,
                     header: header.clone(),
-                    read_all: match before.accounts.is_empty() {
-                        true => began,
-                        false => before.read_all,
+                    read_all: if before.accounts.is_empty() {
+                        began
+                    } else {
+                        before.read_all
                     },
                     ..Run::default()
                 },

@@ -152,9 +152,10 @@ impl GroupReader {
             }
         }
         let Some((line, name, run)) = base else {
-            return match damage.is_empty() {
-                true => Ok(None),
-                false => Err(Error::Unrestorable(damage.into_iter().collect())),
+            return if damage.is_empty() {
+                Ok(None)
+            } else {
+                Err(Error::Unrestorable(damage.into_iter().collect()))
             };
         };
         newer.retain(|id, (_, newer)| run.account(*id).is_none_or(|saved| saved.index < newer.index));
@@ -432,9 +433,10 @@ impl GroupState {
                 let is_first_choice = saved == self.saved(id) && state.name == self.name;
                 let (rows, added) = state.replay(id, rows, u64::MAX)?;
                 let Some(account) = read::account(&rows)? else {
-                    return match is_first_choice && !self.created_after_gap(id) {
-                        true => Ok(None),
-                        false => Err(Error::Unrestorable(damage.into_iter().collect())),
+                    return if is_first_choice && !self.created_after_gap(id) {
+                        Ok(None)
+                    } else {
+                        Err(Error::Unrestorable(damage.into_iter().collect()))
                     };
                 };
                 let is_behind = !is_first_choice && read::applied_index(&rows)? < self.last_index_of(id);
@@ -520,11 +522,12 @@ impl GroupState {
                 None => lost.push(*name),
             }
         }
-        match lost.is_empty() {
-            true => Ok(rows),
-            false => Err(Error::Unrestorable(
+        if lost.is_empty() {
+            Ok(rows)
+        } else {
+            Err(Error::Unrestorable(
                 self.blame(&lost).await?.into_iter().collect(),
-            )),
+            ))
         }
     }
 

@@ -81,9 +81,10 @@ impl GroupFiles {
         let before = self.file_names().await?;
         let faults = self.verify_once(progress).await?;
         // The daily pruning may have removed files while they were being read.
-        match faults.is_empty() || before.is_subset(&self.file_names().await?) {
-            true => Ok(faults),
-            false => self.verify_once(progress).await,
+        if faults.is_empty() || before.is_subset(&self.file_names().await?) {
+            Ok(faults)
+        } else {
+            self.verify_once(progress).await
         }
     }
 

@@ -51,9 +51,10 @@ pub(crate) fn delivery_of(
         shared_copies: shared_copies.collect::<Result<_, _>>()?,
         tracking_records: decision.tracking_records,
         outgoing: decision.outgoing,
-        grace_bytes: match store.feature_level() >= FeatureLevel::SCRIPTS {
-            true => grace_bytes,
-            false => 0,
+        grace_bytes: if store.feature_level() >= FeatureLevel::SCRIPTS {
+            grace_bytes
+        } else {
+            0
         },
         failed_script: decision.failed_script.or(decision.failed_action),
         ..NewDelivery::default()

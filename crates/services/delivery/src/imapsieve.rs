@@ -74,9 +74,10 @@ impl ImapSieve {
             user: Some(user).filter(|user| *user != owner),
             has_site_script,
         };
-        Ok(match context == ImapSieveContext::default() && !names_script {
-            true => command,
-            false => Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command))),
+        Ok(if context == ImapSieveContext::default() && !names_script {
+            command
+        } else {
+            Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command)))
         })
     }
 

@@ -280,16 +280,12 @@ impl Inbound {
     /// may still derive the id from the target mailboxes.
     fn delivery_request_id(&self, envelope: &DeliveryEnvelope, detail: Option<&str>) -> Option<RequestId> {
         let level = self.store.feature_level();
-        match envelope.is_sole_recipient_of_account {
-            true if level >= FeatureLevel::DELIVERIES => Some(request_of(envelope.transaction, &[])),
-            // Recipients that resolve to one account differ in their address or, for an earlier version, in their
-            // detail.
-            false if level >= FeatureLevel::SCRIPTS => {
-                let recipient = [envelope.recipient.as_str(), detail.unwrap_or_default()];
-                Some(request_of(envelope.transaction, &recipient))
-            }
-            true | false => None,
+        if envelope.is_sole_recipient_of_account {
+            return (level >= FeatureLevel::DELIVERIES).then(|| request_of(envelope.transaction, &[]));
         }
+        // Recipients that resolve to one account differ in their address or, for an earlier version, in their detail.
+        let recipient = [envelope.recipient.as_str(), detail.unwrap_or_default()];
+        (level >= FeatureLevel::SCRIPTS).then(|| request_of(envelope.transaction, &recipient))
     }
 
     /// Runs the filter and commits its decision in one entry. Repeats both if another message has invalidated the
@@ -376,10 +372,11 @@ impl Inbound {
         mut decision: Decision,
         has_siblings: bool,
     ) -> Result<NewDelivery, StoreError> {
-        let fallback = match decision.keeps_it() {
-            true => None,
+        let fallback = if decision.keeps_it() {
+            None
+        } else {
             // The key is that of a copy in INBOX, so that a copy for another recipient of the transaction counts.
-            false => Some(FallbackCopy {
+            Some(FallbackCopy {
                 key: once_key(incoming, COPY, MailboxName::inbox().as_str()),
                 mailbox: MailboxName::inbox(),
                 message: copy_for(
@@ -389,7 +386,7 @@ impl Inbound {
                     EmailId(random(self.store.environment())),
                 )?
                 .message,
-            }),
+            })
         };
         decision.tracking_records.append(&mut decision.reply_records);
         if has_siblings {

@@ -167,15 +167,14 @@ impl Incoming<'_> {
 
     /// Takes content that scripts have generated from the upload budget, if a user has caused that.
     pub(crate) async fn charge_content(&self, bytes: u64) -> Result<(), StoreError> {
-        match self.is_stored {
-            true => {
-                self.store
-                    .upload_budget(self.account, self.account)
-                    .await?
-                    .take(bytes)
-                    .await
-            }
-            false => Ok(()),
+        if self.is_stored {
+            self.store
+                .upload_budget(self.account, self.account)
+                .await?
+                .take(bytes)
+                .await
+        } else {
+            Ok(())
         }
     }
 

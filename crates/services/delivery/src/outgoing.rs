@@ -343,11 +343,13 @@ impl Outbox {
         queue: AccountQueue,
         route: Route,
     ) -> Result<Option<OutgoingQueue>, StoreError> {
-        let query =
-            move |rows: &dyn ReadRows| match route == Route::Smarthost && read::is_outgoing_held(rows)? {
-                true => Ok(None),
-                false => Ok(read::outgoing_queue(rows, route)?),
-            };
+        let query = move |rows: &dyn ReadRows| {
+            if route == Route::Smarthost && read::is_outgoing_held(rows)? {
+                Ok(None)
+            } else {
+                Ok(read::outgoing_queue(rows, route)?)
+            }
+        };
         let found = self
             .store
             .query_group(queue.group, Subject::Account(queue.account), query);

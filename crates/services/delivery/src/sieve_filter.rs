@@ -367,9 +367,10 @@ impl SieveFilter {
             name_style: self.options.name_style.clone(),
             shared: SharedMailboxes::new(self.options.public_account.clone()),
             site_scripts: Vec::new(),
-            forwarding: match incoming.is_stored {
-                true => Forwarding::default(),
-                false => account.forwarding.clone(),
+            forwarding: if incoming.is_stored {
+                Forwarding::default()
+            } else {
+                account.forwarding.clone()
             },
         })
     }

@@ -172,9 +172,10 @@ impl SpamTraining {
                 .store
                 .read_bytes((group, account), record.blob, (0, record.size))
                 .await?;
-            let outcome = match filter.learn(message, class).await {
-                true => "learned",
-                false => "failed",
+            let outcome = if filter.learn(message, class).await {
+                "learned"
+            } else {
+                "failed"
             };
             self.count(class, outcome, 1);
             skipped -= 1;

@@ -240,9 +240,10 @@ impl Webhooks {
             }
             (Some((address, Gap::Dropped(lost))), _) => (lost.through, Notice::Lost(account, address, lost)),
             (None, Some(event)) => {
-                let headers = match options.includes_headers {
-                    true => self.headers(queue, &event).await,
-                    false => None,
+                let headers = if options.includes_headers {
+                    self.headers(queue, &event).await
+                } else {
+                    None
                 };
                 (event.number, Notice::of_event(account, event, headers))
             }

@@ -124,9 +124,10 @@ impl EmailService {
         });
         let records = records.await?;
         // The router asks again, and the view then knows where they are.
-        match records.len() == count {
-            true => Ok(records),
-            false => Err(StoreError::unavailable("messages were removed during the call")),
+        if records.len() == count {
+            Ok(records)
+        } else {
+            Err(StoreError::unavailable("messages were removed during the call"))
         }
     }
 

@@ -66,9 +66,10 @@ impl EmailService {
             return Ok(snapshot);
         }
         let (view, wanted) = (self.current(viewer).await?, selection.clone());
-        let mut snapshot = match selection.threads.is_empty() {
-            true => view.snapshot(selection),
-            false => self.compute(view, move |view| view.snapshot(&wanted)).await?.1,
+        let mut snapshot = if selection.threads.is_empty() {
+            view.snapshot(selection)
+        } else {
+            self.compute(view, move |view| view.snapshot(&wanted)).await?.1
         };
         if selection.has_summaries || selection.includes_removed {
             self.add_content(viewer, selection, &mut snapshot.emails).await?;
@@ -223,9 +224,10 @@ impl EmailService {
             .store
             .read_account(viewer.account, |rows| Ok(read::email_index(rows)?))
             .await?;
-        match view.confirm(&header) {
-            true => Ok(view),
-            false => self.catch_up(viewer, view).await,
+        if view.confirm(&header) {
+            Ok(view)
+        } else {
+            self.catch_up(viewer, view).await
         }
     }
 
@@ -240,9 +242,10 @@ impl EmailService {
             let result = work(&mut view);
             (view, result)
         };
-        match is_small {
-            true => Ok(run()),
-            false => self.store.content_pool().run(run).await,
+        if is_small {
+            Ok(run())
+        } else {
+            self.store.content_pool().run(run).await
         }
     }
 }

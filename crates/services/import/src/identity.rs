@@ -90,9 +90,10 @@ impl AccountIdentity {
 pub fn check_restored(restoration: Option<Restoration>, removes: bool) -> Result<(), ImportError> {
     let lacks_mail =
         |restoration: Restoration| !restoration.is_complete || (removes && restoration.partial_at.is_some());
-    match restoration.is_some_and(lacks_mail) {
-        true => Err(ImportError::NotRestored),
-        false => Ok(()),
+    if restoration.is_some_and(lacks_mail) {
+        Err(ImportError::NotRestored)
+    } else {
+        Ok(())
     }
 }
 

@@ -60,9 +60,10 @@ impl FromStr for MailLocation {
             return Ok(Self::Mbox(Template(root.to_owned()), inbox));
         }
         let url = Url::parse(text, &IMAP).map(Self::Imap);
-        url.ok_or(match text.contains("://") && text.contains('@') {
-            true => "a URL must not contain credentials; use --user and --password-file",
-            false => "expected imaps://HOST, imap://HOST, maildir:DIR or mbox:DIR",
+        url.ok_or(if text.contains("://") && text.contains('@') {
+            "a URL must not contain credentials; use --user and --password-file"
+        } else {
+            "expected imaps://HOST, imap://HOST, maildir:DIR or mbox:DIR"
         })
     }
 }

@@ -248,9 +248,10 @@ impl Mover<'_> {
         for found in mailboxes {
             missing.remove(&found.name);
         }
-        let obstacle = match self.options.follow_source {
-            true => doubt,
-            false => Some("--follow-source was not given"),
+        let obstacle = if self.options.follow_source {
+            doubt
+        } else {
+            Some("--follow-source was not given")
         };
         for name in missing.iter().rev().filter(|name| self.options.covers(name)) {
             let retired = match obstacle {
@@ -267,9 +268,10 @@ impl Mover<'_> {
             let retired = retired.and_then(|outcome| {
                 report.balance.removed += outcome.removed;
                 report.record(outcome.findings);
-                match outcome.is_deferred {
-                    true => Ok(()),
-                    false => self.state.forget(name),
+                if outcome.is_deferred {
+                    Ok(())
+                } else {
+                    self.state.forget(name)
                 }
             });
             report.record(retired.err().map(|error| Finding::failed(name, &error)));

@@ -40,9 +40,10 @@ impl Naming {
         let translate = |(at, character): (usize, char)| {
             let opens = name.get(at..).is_some_and(|rest| rest.starts_with("${"));
             in_variable = opens || (in_variable && character != '}');
-            match Some(character) == self.separator && !in_variable {
-                true => SEPARATOR,
-                false => character,
+            if Some(character) == self.separator && !in_variable {
+                SEPARATOR
+            } else {
+                character
             }
         };
         name.char_indices().map(translate).collect()
@@ -138,15 +139,13 @@ impl ScriptMigration {
                 format!("a variable may hold {root:?}, the old server's prefix for shared mailboxes");
             findings.push(Finding::changed(location(script, line), reason));
         }
-        findings.extend(
-            migrated
-                .conversions
-                .iter()
-                .map(|conversion| match conversion.is_lossy {
-                    true => Finding::changed(location(script, conversion.line), conversion.message),
-                    false => Finding::notice(location(script, conversion.line), conversion.message),
-                }),
-        );
+        findings.extend(migrated.conversions.iter().map(|conversion| {
+            if conversion.is_lossy {
+                Finding::changed(location(script, conversion.line), conversion.message)
+            } else {
+                Finding::notice(location(script, conversion.line), conversion.message)
+            }
+        }));
         migrated.source.into()
     }
 

@@ -98,9 +98,10 @@ impl SharedNames {
                     && domain.is_empty()
                     && user.matches('@').count() == 1
                     && domain_of(&user).is_some_and(|domain| domain.contains('.'));
-                let owner = match is_whole {
-                    true => self.site.users.find(&user),
-                    false => self.site.users.listed(&user),
+                let owner = if is_whole {
+                    self.site.users.find(&user)
+                } else {
+                    self.site.users.listed(&user)
                 }?;
                 let rest = if rest.is_empty() {
                     "INBOX".to_owned()

@@ -298,9 +298,10 @@ impl State {
 
     pub(crate) fn set_imported_name(&self, location: &[u8], name: &MailboxName) -> Result<(), ImportError> {
         let (mut lines, key) = (self.0.lock(), digest(location));
-        match lines.imported_names.insert(key, name.to_string()).as_deref() == Some(name.as_str()) {
-            true => Ok(()),
-            false => lines.add(&Line::ImportedAs(key, name.to_string())),
+        if lines.imported_names.insert(key, name.to_string()).as_deref() == Some(name.as_str()) {
+            Ok(())
+        } else {
+            lines.add(&Line::ImportedAs(key, name.to_string()))
         }
     }
 
@@ -322,9 +323,10 @@ impl State {
 
     pub(crate) fn set_extras_pending(&self, is_pending: bool) -> Result<(), ImportError> {
         let mut lines = self.0.lock();
-        match std::mem::replace(&mut lines.are_extras_pending, is_pending) == is_pending {
-            true => Ok(()),
-            false => lines.add(&Line::ExtrasPending(is_pending)),
+        if std::mem::replace(&mut lines.are_extras_pending, is_pending) == is_pending {
+            Ok(())
+        } else {
+            lines.add(&Line::ExtrasPending(is_pending))
         }
     }
 
@@ -345,9 +347,10 @@ impl State {
     /// Forgets which messages of a mailbox the remote server has received.
     pub(crate) fn forget_sent(&self, name: &MailboxName) -> Result<(), ImportError> {
         let mut lines = self.0.lock();
-        match lines.clear_sent(name.as_str()) {
-            true => lines.add(&Line::Unsent(name.to_string())),
-            false => Ok(()),
+        if lines.clear_sent(name.as_str()) {
+            lines.add(&Line::Unsent(name.to_string()))
+        } else {
+            Ok(())
         }
     }
 

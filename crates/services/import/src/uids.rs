@@ -4,9 +4,12 @@ use mailstore::{Uid, UidSet};
 
 /// Formats UIDs as `1:3,7`.
 pub(crate) fn written(uids: &UidSet) -> String {
-    let ranges = uids.ranges().map(|(first, last)| match first == last {
-        true => first.get().to_string(),
-        false => format!("{}:{}", first.get(), last.get()),
+    let ranges = uids.ranges().map(|(first, last)| {
+        if first == last {
+            first.get().to_string()
+        } else {
+            format!("{}:{}", first.get(), last.get())
+        }
     });
     ranges.collect::<Vec<_>>().join(",")
 }

@@ -188,9 +188,10 @@ impl Offloader {
 
     /// Saves the log of a group up to now, so that no body leaves the nodes before the backup has it.
     pub(crate) async fn save_first(&self, group: GroupId) -> Result<(), OffloadError> {
-        match self.options.needs_backup {
-            true => self.backup.catch_up(group).await.map_err(OffloadError::Paused),
-            false => Ok(()),
+        if self.options.needs_backup {
+            self.backup.catch_up(group).await.map_err(OffloadError::Paused)
+        } else {
+            Ok(())
         }
     }
 

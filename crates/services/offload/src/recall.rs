@@ -71,11 +71,12 @@ impl Offloader {
     /// Stores the referenced bodies of a pack on the nodes again, and retires it.
     async fn recall_pack(&self, owner: Owner, old: OldPack) -> Result<(), OffloadError> {
         let stored = stream::iter(old.kept.clone()).map(|blob| async move {
-            match self.store.store_offloaded_again(owner, blob).await? {
-                true => Ok(()),
-                false => Err(StoreError::unavailable(
+            if self.store.store_offloaded_again(owner, blob).await? {
+                Ok(())
+            } else {
+                Err(StoreError::unavailable(
                     "a pack was replaced during the recall; repeat it",
-                )),
+                ))
             }
         });
         stored.buffered(BODIES_AT_ONCE).try_collect::<()>().await?;

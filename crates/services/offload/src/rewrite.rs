@@ -75,12 +75,13 @@ impl Offloader {
         let add = move || {
             let (mut unpacked, mut lacking) = (intact(&old, frames), BTreeSet::new());
             for (blob, summary) in summaries {
-                let body = match in_object.contains(&blob) {
-                    true => unpacked.find(|(found, _)| *found == blob).map(|(_, body)| body),
-                    false => gathered
+                let body = if in_object.contains(&blob) {
+                    unpacked.find(|(found, _)| *found == blob).map(|(_, body)| body)
+                } else {
+                    gathered
                         .get(&blob)
                         .filter(|body| BlobId::of(body) == blob)
-                        .cloned(),
+                        .cloned()
                 };
                 match body {
                     Some(body) => pack.add(blob, &body, &summary),
@@ -140,9 +141,12 @@ impl Offloader {
         let (account, messages) = self.query(owner, find).await?;
         let address = account.map_or_else(|| owner.1.to_string(), |account| account.address.to_string());
         for (mailbox, uids) in messages {
-            let ranges = uids.ranges().map(|(first, last)| match first == last {
-                true => first.get().to_string(),
-                false => format!("{}:{}", first.get(), last.get()),
+            let ranges = uids.ranges().map(|(first, last)| {
+                if first == last {
+                    first.get().to_string()
+                } else {
+                    format!("{}:{}", first.get(), last.get())
+                }
             });
             let uids = Vec::from_iter(ranges).join(",");
             tracing::error!(account = %owner.1, pack = %id, uids, "offloaded mail is neither in its object nor in the backup");

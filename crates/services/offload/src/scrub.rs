@@ -116,9 +116,10 @@ impl Offloader {
         id: PackId,
         is_damaged: bool,
     ) -> Result<(), StoreError> {
-        match is_damaged {
-            true => self.state.lock().damaged.insert((account, id)),
-            false => self.state.lock().damaged.remove(&(account, id)),
+        if is_damaged {
+            self.state.lock().damaged.insert((account, id));
+        } else {
+            self.state.lock().damaged.remove(&(account, id));
         };
         let row = self.query((self.store.group_of(account), account), move |rows| {
             read::pack(rows, id)

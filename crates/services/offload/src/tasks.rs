@@ -63,12 +63,12 @@ impl Offloader {
         let mut led = self.led_groups();
         led.retain(|group| self.is_finalized() && groups.contains(group));
         // A recall only reads, so it also serves a cluster that has lost the bucket to a copy.
-        let claimed = match task == OffloadTask::Recall || led.is_empty() {
-            true => Ok(()),
-            false => self
-                .await_claim()
+        let claimed = if task == OffloadTask::Recall || led.is_empty() {
+            Ok(())
+        } else {
+            self.await_claim()
                 .await
-                .inspect(|()| self.forget_claim_failures()),
+                .inspect(|()| self.forget_claim_failures())
         };
         for group in led {
             match self.survey(task, group).await {

@@ -138,9 +138,10 @@ impl Offloader {
             bodies: pack.bodies,
         };
         // First, so that a full disk wastes no upload.
-        let inline_blobs = match contents.bodies.is_empty() {
-            true => Vec::new(),
-            false => self.stage_summaries(group, pack.summaries.into()).await?,
+        let inline_blobs = if contents.bodies.is_empty() {
+            Vec::new()
+        } else {
+            self.stage_summaries(group, pack.summaries.into()).await?
         };
         self.change(account, PackCommand::Begin(id)).await?;
         // After `Begin`: a recall that this node does not know yet will find the pack.

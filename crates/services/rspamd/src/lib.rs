@@ -97,9 +97,10 @@ impl Rspamd {
             .send(&self.endpoints.auth, Request::new(Bytes::new()))
             .await?;
         let fields = String::from_utf8_lossy(&response).replace(char::is_whitespace, "");
-        match fields.contains("\"read_only\":true") {
-            true => Err("the password permits no training; use rspamd's `enable_password`".to_owned()),
-            false => Ok(()),
+        if fields.contains("\"read_only\":true") {
+            Err("the password permits no training; use rspamd's `enable_password`".to_owned())
+        } else {
+            Ok(())
         }
     }
 

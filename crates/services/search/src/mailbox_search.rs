@@ -115,9 +115,10 @@ impl MailboxSearch<'_> {
         let with_relevancy = program.relevancy || order.iter().any(is_by_relevancy);
         let condition = (program.key, comparator);
         let mut found = self.find(condition, program.within, with_relevancy).await?;
-        let sorted = match order.is_empty() {
-            true => None,
-            false => Some(self.sorted(&mut found, order, comparator).await?),
+        let sorted = if order.is_empty() {
+            None
+        } else {
+            Some(self.sorted(&mut found, order, comparator).await?)
         };
         let messages = &found.messages;
         let mut result = SearchResult {
@@ -176,9 +177,10 @@ impl MailboxSearch<'_> {
         let (mut matcher, mailbox, states) = self.begin(condition, within).await?;
         let used_index = self.consult_index(&mut matcher, states.len()).await;
         let matcher = Arc::new(matcher);
-        let size = match matcher.reads_bodies() {
-            true => BATCH_MESSAGES,
-            false => BATCH_SUMMARIES,
+        let size = if matcher.reads_bodies() {
+            BATCH_MESSAGES
+        } else {
+            BATCH_SUMMARIES
         };
         let waits = JointWait::new(CONCURRENT_BATCHES);
         let mut messages = Vec::new();
@@ -316,9 +318,10 @@ fn scan(
             scanned.unknown.push(record.blob);
         }
         if matches {
-            let relevancy = match with_relevancy {
-                true => matcher.relevancy(&mut candidate)?,
-                false => 0,
+            let relevancy = if with_relevancy {
+                matcher.relevancy(&mut candidate)?
+            } else {
+                0
             };
             scanned.messages.push(FoundMessage::new(state, relevancy));
         }

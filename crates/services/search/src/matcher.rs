@@ -145,9 +145,10 @@ impl Matcher {
     /// Returns the index queries, or none if the index cannot help.
     pub(crate) fn queries(&self) -> &[IndexQuery] {
         let first = self.queries.get(..QUERIES_MAX).unwrap_or(&self.queries);
-        match first.iter().any(IndexQuery::is_answerable) {
-            true => first,
-            false => &[],
+        if first.iter().any(IndexQuery::is_answerable) {
+            first
+        } else {
+            &[]
         }
     }
 
@@ -397,9 +398,10 @@ fn body_contains(
                 false
             }
         };
-        match is_found {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
+        if is_found {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
         }
     })?;
     Ok(found.is_break())
@@ -448,9 +450,10 @@ fn scan_for_words(
             BodyText::Piece(piece) => found.text(piece.readable()),
             BodyText::End => found.end_text(),
         }
-        match is_enough(&found) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
+        if is_enough(&found) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
         }
     });
     visited.map(|_| found.relevancy())

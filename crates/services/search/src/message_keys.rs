@@ -63,13 +63,12 @@ pub(crate) fn picked<T: Copy>(values: &[T], positions: &[usize]) -> Vec<T> {
 
 /// Merges two lists of keys, ascending by UID.
 pub(crate) fn joined<N: MessageKeys>(keys: &N, others: N) -> N {
-    let mut joined = match keys.uids().is_empty() {
-        true => others,
-        false => {
-            let mut joined = keys.clone();
-            joined.append(others);
-            joined
-        }
+    let mut joined = if keys.uids().is_empty() {
+        others
+    } else {
+        let mut joined = keys.clone();
+        joined.append(others);
+        joined
     };
     let uids = joined.uids();
     if !uids.is_sorted() {
@@ -131,11 +130,11 @@ impl ThreadKeyTable {
         algorithm: ThreadAlgorithm,
         messages: &[FoundMessage],
     ) -> Result<Vec<ThreadMember>, StoreError> {
-        match messages.len() < self.uids.len() {
-            true => self
-                .pick(&UidCursor::among(&self.uids).of(messages))
-                .all_threads(algorithm),
-            false => self.all_threads(algorithm),
+        if messages.len() < self.uids.len() {
+            self.pick(&UidCursor::among(&self.uids).of(messages))
+                .all_threads(algorithm)
+        } else {
+            self.all_threads(algorithm)
         }
     }
 
@@ -203,9 +202,10 @@ impl MessageKeys for ThreadKeyTable {
     }
 
     fn check(&self) -> Result<(), StoreError> {
-        match self.messages.references() > REFERENCES_MAX {
-            true => Err(StoreError::limit("too many references to thread")),
-            false => Ok(()),
+        if self.messages.references() > REFERENCES_MAX {
+            Err(StoreError::limit("too many references to thread"))
+        } else {
+            Ok(())
         }
     }
 }

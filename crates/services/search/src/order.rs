@@ -145,9 +145,12 @@ impl MessageKeys for SortKeyTable {
     type Form = SortForm;
 
     fn new(form: &SortForm) -> Self {
-        let column = |key: &SortKey| match *key == SortKey::Date {
-            true => Column::Dates(Vec::new()),
-            false => Column::Texts(Texts::default()),
+        let column = |key: &SortKey| {
+            if *key == SortKey::Date {
+                Column::Dates(Vec::new())
+            } else {
+                Column::Texts(Texts::default())
+            }
         };
         Self {
             form: form.clone(),

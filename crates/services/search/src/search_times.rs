@@ -21,10 +21,7 @@ impl SearchTimes {
 
     /// Records a completed search.
     pub(crate) fn record_search(&self, time: Duration, used_index: bool) {
-        let index = match used_index {
-            true => "used",
-            false => "unused",
-        };
+        let index = if used_index { "used" } else { "unused" };
         if let Some(histogram) = self.histogram.get() {
             histogram.record(time.as_secs_f64(), &[KeyValue::new("index", index)]);
         }

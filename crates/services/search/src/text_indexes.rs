@@ -142,12 +142,13 @@ impl TextIndexes {
         queries: &[IndexQuery],
     ) -> Result<Arc<IndexLookup>, Error> {
         let before = self.responses.lock().last((group, account)).unwrap_or_default();
-        let lookup = match self.has(group) {
-            true => self.with(group, |index| {
+        let lookup = if self.has(group) {
+            self.with(group, |index| {
                 index.lookup_again(OwnerKey(account.0), queries, &before)
-            })?,
+            })?
+        } else {
             // The index is created on the first addition: the disk may have no space even for an empty one.
-            false => IndexLookup::default(),
+            IndexLookup::default()
         };
         let lookup = Arc::new(lookup);
         if !queries.is_empty() {

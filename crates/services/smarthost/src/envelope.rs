@@ -199,8 +199,9 @@ fn path(protocol: Protocol, offers: &EhloExtensions, address: &str) -> Result<St
         return Ok(mailbox);
     }
     let written = with_ascii_domain(&mailbox);
-    match has_smtputf8 || written.is_ascii() {
-        true => Ok(written.into_owned()),
-        false => Err(AddressError::International),
+    if has_smtputf8 || written.is_ascii() {
+        Ok(written.into_owned())
+    } else {
+        Err(AddressError::International)
     }
 }

@@ -62,10 +62,11 @@ impl SmtpSession {
         }
         let reply = self.request("STARTTLS").await?;
         positive("STARTTLS", reply)?;
-        match self.stream.buffer().is_empty() {
-            true => Ok(self.stream.into_inner()),
+        if self.stream.buffer().is_empty() {
+            Ok(self.stream.into_inner())
+        } else {
             // Buffered plaintext may have been injected, and would be treated as protected by TLS (RFC 3207 §4.2).
-            false => Err(SmarthostError::Malformed),
+            Err(SmarthostError::Malformed)
         }
     }
 
@@ -115,9 +116,10 @@ impl SmtpSession {
 
     /// Sends commands and returns the reply to each. They are pipelined if the server supports it (RFC 2920).
     pub(crate) async fn request_all(&mut self, commands: &[&str]) -> Result<Vec<Reply>, SmarthostError> {
-        let ahead = match self.offers.has("PIPELINING") {
-            true => PIPELINE_DEPTH,
-            false => 1,
+        let ahead = if self.offers.has("PIPELINING") {
+            PIPELINE_DEPTH
+        } else {
+            1
         };
         let mut replies = Vec::with_capacity(commands.len());
         for chunk in commands.chunks(ahead) {
@@ -153,9 +155,10 @@ impl SmtpSession {
             rest.read_until(b'\n', &mut bytes).await?;
             let line = bytes.get(begin..).unwrap_or_default();
             if line.last() != Some(&b'\n') {
-                return Err(match bytes.len() < REPLY_BYTES_MAX {
-                    true => io::Error::from(io::ErrorKind::UnexpectedEof).into(),
-                    false => SmarthostError::Malformed,
+                return Err(if bytes.len() < REPLY_BYTES_MAX {
+                    io::Error::from(io::ErrorKind::UnexpectedEof).into()
+                } else {
+                    SmarthostError::Malformed
                 });
             }
             if line.get(3) != Some(&b'-') {
@@ -177,8 +180,9 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
 }
 
 fn positive(command: &'static str, reply: Reply) -> Result<Reply, SmarthostError> {
-    match reply.is_positive() {
-        true => Ok(reply),
-        false => Err(SmarthostError::Refused { command, reply }),
+    if reply.is_positive() {
+        Ok(reply)
+    } else {
+        Err(SmarthostError::Refused { command, reply })
     }
 }

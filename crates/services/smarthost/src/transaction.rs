@@ -62,10 +62,11 @@ impl SmtpConnection {
         let [sender, reply] = replies.as_slice() else {
             return Err(SmarthostError::Malformed);
         };
-        Ok(match sender.is_positive() {
-            true => RecipientResult::of(reply, &RecipientResult::Accepted { reports: false }),
+        Ok(if sender.is_positive() {
+            RecipientResult::of(reply, &RecipientResult::Accepted { reports: false })
+        } else {
             // A rejected sender says nothing about the recipient.
-            false => RecipientResult::Deferred(Refusal::of(sender)),
+            RecipientResult::Deferred(Refusal::of(sender))
         })
     }
 
@@ -120,9 +121,10 @@ impl SmtpConnection {
     async fn read_lmtp_replies(&mut self, first: &Reply, taken: &[RecipientResult]) -> Vec<RecipientResult> {
         let mut answers = Vec::with_capacity(taken.len());
         for each in taken {
-            let next = match answers.is_empty() {
-                true => Ok(first.clone()),
-                false => self.session.reply(END_OF_DATA_TIMEOUT).await,
+            let next = if answers.is_empty() {
+                Ok(first.clone())
+            } else {
+                self.session.reply(END_OF_DATA_TIMEOUT).await
             };
             let Ok(reply) = next else {
                 answers.resize(taken.len(), RecipientResult::Deferred(Refusal::local("4.4.2")));

@@ -55,9 +55,10 @@ impl NodeTenants for Node {
 
     async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
         self.store.replication().read_barrier(group).await?;
-        match self.store.feature_level() >= FeatureLevel::TENANTS {
-            true => self.store.local_domains(group).await,
-            false => Err(StoreError::unavailable("not every node supports domains yet")),
+        if self.store.feature_level() >= FeatureLevel::TENANTS {
+            self.store.local_domains(group).await
+        } else {
+            Err(StoreError::unavailable("not every node supports domains yet"))
         }
     }
 

@@ -295,11 +295,12 @@ impl Node {
     }
 
     fn check_finalized(&self) -> Result<(), StoreError> {
-        match self.store.feature_level() >= FeatureLevel::IDENTITIES {
-            true => Ok(()),
-            false => Err(StoreError::unavailable(
+        if self.store.feature_level() >= FeatureLevel::IDENTITIES {
+            Ok(())
+        } else {
+            Err(StoreError::unavailable(
                 "JMAP needs `facteur cluster finalize-upgrade`",
-            )),
+            ))
         }
     }
 

@@ -392,9 +392,10 @@ impl Node {
             return Ok(None);
         };
         let kind = RefreshKind::of(mailbox, ModSeq::ZERO);
-        let summary = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
-            true => self.summary_of(caller.owner, mailbox).await?,
-            false => summary,
+        let summary = if known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
+            self.summary_of(caller.owner, mailbox).await?
+        } else {
+            summary
         };
         if let Some(opened) = summary.as_ref().filter(|_| kind == RefreshKind::Opening) {
             self.store.sessions().record_open(caller, &opened.mailbox);
@@ -412,9 +413,10 @@ impl Node {
     ) -> Result<MailboxChanges, StoreError> {
         let changes = self.changes_of(caller.owner, mailbox, since, states).await?;
         let (known, kind) = (&changes.mailbox, RefreshKind::of(mailbox, since));
-        let changes = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
-            true => self.changes_of(caller.owner, mailbox, since, u64::MAX).await?,
-            false => changes,
+        let changes = if known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
+            self.changes_of(caller.owner, mailbox, since, u64::MAX).await?
+        } else {
+            changes
         };
         if kind == RefreshKind::Opening {
             self.store.sessions().record_open(caller, &changes.mailbox);

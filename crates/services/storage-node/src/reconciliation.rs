@@ -207,15 +207,14 @@ impl Membership {
         if let Some(Duplicate { holder, .. }) = &duplicate {
             tracing::warn!(%account, %holder, "two accounts have the same address since the takeover; its record stays with the holder");
         }
-        match topology.feature_level >= FeatureLevel::STANDBY_SETS {
-            true => {
-                self.record(
-                    topology.slots.group_of(account.slot()),
-                    ReconciliationStep::Duplicate(account, duplicate),
-                )
-                .await
-            }
-            false => Ok(()),
+        if topology.feature_level >= FeatureLevel::STANDBY_SETS {
+            self.record(
+                topology.slots.group_of(account.slot()),
+                ReconciliationStep::Duplicate(account, duplicate),
+            )
+            .await
+        } else {
+            Ok(())
         }
     }
 

@@ -66,9 +66,10 @@ impl Node {
             .finish_recovery(recovery.is_forced, recovery.catches_up)
             .await
             .map_err(RecoveryError::Finish)?;
-        let comparison_failure = match recovery.reaches_backup {
-            true => self.compare_with_backup(replicas).await.err(),
-            false => None,
+        let comparison_failure = if recovery.reaches_backup {
+            self.compare_with_backup(replicas).await.err()
+        } else {
+            None
         };
         Ok(Recovered {
             accounts,

@@ -177,14 +177,15 @@ impl Node {
     /// # Errors
     /// If this node does not lead a group. A retry changes the first accounts again, which is harmless.
     pub(crate) async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
-        let commands = vec![match self.store.feature_level() >= FeatureLevel::IDENTITIES {
-            true => AccountCommand::Numbering(NumberingCommand::TakeOver),
-            false => AccountCommand::RenewUidValidity,
-        }];
+        let command = if self.store.feature_level() >= FeatureLevel::IDENTITIES {
+            AccountCommand::Numbering(NumberingCommand::TakeOver)
+        } else {
+            AccountCommand::RenewUidValidity
+        };
         let mut renewed = 0;
         for group in self.groups() {
             renewed += self
-                .change_accounts(group, |_| std::future::ready(Ok(commands.clone())))
+                .change_accounts(group, |_| std::future::ready(Ok(vec![command.clone()])))
                 .await?;
         }
         Ok(renewed)

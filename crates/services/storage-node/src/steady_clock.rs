@@ -108,9 +108,10 @@ impl SteadyClock {
             .iter()
             .filter(|clocks| clocks.standing != ClockStanding::Settled);
         let follows_wall = on_probation.count() * 2 > others.len();
-        let target = match follows_wall {
-            true => common,
-            false => median(others, |clocks| clocks.steady, shown),
+        let target = if follows_wall {
+            common
+        } else {
+            median(others, |clocks| clocks.steady, shown)
         };
         if distance(shown, target) > STEP_THRESHOLD {
             tracing::warn!(

@@ -192,8 +192,9 @@ impl Node {
 /// Handles the failure to tell an owner of a change that is made. The router repeats the request, which then only stores the notice.
 fn repeat_for_notice(account: AccountId, error: &StoreError) -> Result<(), StoreError> {
     tracing::warn!(%account, %error, "failed to tell an owner of a change to their account");
-    match error.kind() == ErrorKind::Transient && *error != StoreError::NoSpace {
-        true => Err(StoreError::OutcomeUnknown),
-        false => Ok(()),
+    if error.kind() == ErrorKind::Transient && *error != StoreError::NoSpace {
+        Err(StoreError::OutcomeUnknown)
+    } else {
+        Ok(())
     }
 }

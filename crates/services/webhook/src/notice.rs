@@ -53,9 +53,10 @@ impl Notice {
             time: event.time,
         };
         let notice = Self::Event(account, Box::new(event), headers);
-        match notice.to_json().len() > PAYLOAD_BYTES_MAX {
-            true => Self::Lost(account, address, lost),
-            false => notice,
+        if notice.to_json().len() > PAYLOAD_BYTES_MAX {
+            Self::Lost(account, address, lost)
+        } else {
+            notice
         }
     }
 

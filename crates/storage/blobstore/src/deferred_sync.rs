@@ -150,9 +150,10 @@ impl BlobStore {
         let is_sync_due =
             engine.full.is_some() || engine.active.position - engine.active.durable > UNSYNCED_BYTES_MAX;
         drop(engine);
-        match is_sync_due {
-            true => self.shared.syncs.request(Vec::new()),
-            false => self.shared.queue.request_flush(),
+        if is_sync_due {
+            self.shared.syncs.request(Vec::new());
+        } else {
+            self.shared.queue.request_flush();
         }
         if self.shared.is_inline() {
             self.shared.sync_if_requested();

@@ -63,12 +63,11 @@ impl Shared {
     fn maintain_index(&self) {
         while self.queue.check_open().is_ok() {
             self.index_sealed();
-            let worked = match self.index.is_checkpoint_due() {
-                true => self.save_index().map(|()| true),
-                false => {
-                    let merged = self.index.writer().merge_step();
-                    self.poison_on_fault(merged)
-                }
+            let worked = if self.index.is_checkpoint_due() {
+                self.save_index().map(|()| true)
+            } else {
+                let merged = self.index.writer().merge_step();
+                self.poison_on_fault(merged)
             };
             match worked {
                 Ok(true) => (),

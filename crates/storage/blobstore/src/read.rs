@@ -235,9 +235,10 @@ fn resolve(
     };
     let mut chunks = Vec::with_capacity(wanted.len());
     for entry in table.get(wanted).unwrap_or_default() {
-        let file = match entry.segment == blob.location.segment {
-            true => Some(Arc::clone(file)),
-            false => shared.segments.file(entry.segment)?,
+        let file = if entry.segment == blob.location.segment {
+            Some(Arc::clone(file))
+        } else {
+            shared.segments.file(entry.segment)?
         };
         let Some(file) = file else {
             return Ok(Resolved::Moved);

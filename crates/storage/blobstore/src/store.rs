@@ -394,9 +394,10 @@ impl Shared {
     }
 
     pub(crate) fn packing(&self) -> Packing {
-        match self.decodes_base64.load(Ordering::Relaxed) {
-            true => Packing::DecodedBase64,
-            false => Packing::Zstd,
+        if self.decodes_base64.load(Ordering::Relaxed) {
+            Packing::DecodedBase64
+        } else {
+            Packing::Zstd
         }
     }
 

@@ -292,9 +292,10 @@ fn discard(
         done: Box::new(move |_| discard(&again, Vec::new(), in_flight)),
     };
     // If this fails the store is closing, and a restart forgets unfinished uploads anyway.
-    let _ = match shared.is_inline() {
-        true => shared.submit(job),
-        false => shared.queue.push_empty(job),
+    let _ = if shared.is_inline() {
+        shared.submit(job)
+    } else {
+        shared.queue.push_empty(job)
     };
 }
 

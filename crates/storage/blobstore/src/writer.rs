@@ -33,9 +33,10 @@ impl Shared {
         };
         let mut waiting = Vec::new();
         for ((change, done), outcome) in changes.iter().zip(callbacks).zip(outcomes) {
-            match change.needs_sync(outcome) {
-                true => waiting.push((done, outcome)),
-                false => done(Ok(outcome)),
+            if change.needs_sync(outcome) {
+                waiting.push((done, outcome));
+            } else {
+                done(Ok(outcome));
             }
         }
         if !waiting.is_empty() {

@@ -70,9 +70,10 @@ impl Encryption {
             return Ok(None);
         }
         let Some(masters) = masters(settings)? else {
-            return match DataKeys::exist_on(&**disk).or_exit(Exit::Io, "data directory")? {
-                true => Err(Failure::new(Exit::Config, keys_file_not_set())),
-                false => Ok(None),
+            return if DataKeys::exist_on(&**disk).or_exit(Exit::Io, "data directory")? {
+                Err(Failure::new(Exit::Config, keys_file_not_set()))
+            } else {
+                Ok(None)
             };
         };
         if !DataKeys::exist_on(&**disk).or_exit(Exit::Io, "data directory")? {
@@ -134,12 +135,13 @@ impl Encryption {
 /// Rejects a data directory that has encrypted files but no data keys; otherwise new keys would silently replace them.
 fn refuse_lost_keys(data: &Path) -> Result<(), Failure> {
     let files = inventory::files(data).or_exit(Exit::Io, data.display())?;
-    match files.iter().any(|file| file.key.is_some()) {
-        true => Err(without_data_keys(format!(
+    if files.iter().any(|file| file.key.is_some()) {
+        Err(without_data_keys(format!(
             "{}: files are encrypted, but `keys` is missing and so is `keys.copy`",
             data.display()
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -235,9 +235,10 @@ pub async fn scrub_blobs(
             saved.or_exit(Exit::TemporaryFailure, "blob scrub")?;
             saved_at = Instant::now();
         }
-        (pause, scrub) = match step.done {
-            true => (pace.interval, blobs.scrub(None)),
-            false => (pace.pause_after(step.bytes), read_so_far),
+        (pause, scrub) = if step.done {
+            (pace.interval, blobs.scrub(None))
+        } else {
+            (pace.pause_after(step.bytes), read_so_far)
         };
     }
 }

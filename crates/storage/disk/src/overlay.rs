@@ -324,9 +324,10 @@ mod tests {
             for (truncates, at, byte, len) in changes {
                 for disk in [&overlay as &dyn Disk, &plain] {
                     let file = disk.open(&path("a")).expect("a file");
-                    match truncates {
-                        true => file.set_len(at).expect("cut"),
-                        false => file.write_all_at(&vec![byte; len], at).expect("written"),
+                    if truncates {
+                        file.set_len(at).expect("cut");
+                    } else {
+                        file.write_all_at(&vec![byte; len], at).expect("written");
                     }
                 }
             }

@@ -75,9 +75,10 @@ impl BodyHeader {
     pub fn stored_range(&self, range: &Range<u64>) -> Range<u64> {
         let Range { start, end } = self.within(range);
         let offset = |piece: u64| (Self::BYTES as u64 + piece * SEALED_PIECE).min(self.stored_bytes());
-        match start < end {
-            true => offset(start / PIECE)..offset(end.div_ceil(PIECE)),
-            false => 0..0,
+        if start < end {
+            offset(start / PIECE)..offset(end.div_ceil(PIECE))
+        } else {
+            0..0
         }
     }
 

@@ -135,9 +135,10 @@ impl Shared {
 
     fn remove_left_behind(&self, path: &DiskPath) -> Result<()> {
         let drafts = self.drafts.lock();
-        match drafts.contains(path) {
-            true => Ok(()),
-            false => remove_if_there(&*self.inner, path),
+        if drafts.contains(path) {
+            Ok(())
+        } else {
+            remove_if_there(&*self.inner, path)
         }
     }
 

@@ -108,9 +108,10 @@ impl Grams {
         }
         self.end_text();
         let words = std::mem::take(&mut self.words);
-        let words = match words.len() > WORDS_MAX {
-            true => BTreeSet::from([ALL.to_owned()]),
-            false => words.into_iter().map(word_term).collect(),
+        let words = if words.len() > WORDS_MAX {
+            BTreeSet::from([ALL.to_owned()])
+        } else {
+            words.into_iter().map(word_term).collect()
         };
         MessageText { grams: terms, words }
     }
@@ -149,10 +150,7 @@ fn word_of(gram: u32) -> usize {
 
 /// Returns a word's index term.
 fn word_term((word, is_found): (String, bool)) -> String {
-    match is_found {
-        true => word + VERBATIM,
-        false => word,
-    }
+    if is_found { word + VERBATIM } else { word }
 }
 
 /// The terms collected from a message.

@@ -220,9 +220,10 @@ impl TextIndex {
         before: &IndexLookup,
     ) -> Result<IndexLookup, Error> {
         let searcher = self.reader.searcher();
-        let indexed = match before.indexed.is_current(owner, &searcher) {
-            true => Arc::clone(&before.indexed),
-            false => Arc::new(IndexedSet::read(self, &searcher, owner)?),
+        let indexed = if before.indexed.is_current(owner, &searcher) {
+            Arc::clone(&before.indexed)
+        } else {
+            Arc::new(IndexedSet::read(self, &searcher, owner)?)
         };
         let queries = queries.iter().take(QUERIES_MAX).enumerate();
         let queries = queries.filter(|(_, query)| query.is_answerable());

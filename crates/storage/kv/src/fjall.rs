@@ -68,12 +68,13 @@ impl FjallEngine {
     }
 
     fn shard(&self, shard: ShardId) -> Result<&Shard<Store>, KvError> {
-        match shard == SHARD {
-            true => Ok(&self.shard),
-            false => Err(KvError::Open {
+        if shard == SHARD {
+            Ok(&self.shard)
+        } else {
+            Err(KvError::Open {
                 shard,
                 detail: "no such shard".to_owned(),
-            }),
+            })
         }
     }
 }

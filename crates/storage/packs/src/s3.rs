@@ -63,9 +63,10 @@ impl S3Location {
             .with_disable_bulk_delete(true)
             .build();
         let store = store.map_err(|source| self.error(source))?;
-        match self.prefix.is_empty() {
-            true => Ok(Arc::new(store)),
-            false => Ok(Arc::new(PrefixStore::new(store, self.prefix.as_str()))),
+        if self.prefix.is_empty() {
+            Ok(Arc::new(store))
+        } else {
+            Ok(Arc::new(PrefixStore::new(store, self.prefix.as_str())))
         }
     }
 

@@ -213,9 +213,12 @@ mod tests {
         let has: Vec<SocketAddr> = addresses.iter().map(|text| address(text)).collect();
         let has = Arc::new(Mutex::new(has));
         let known = Arc::clone(&has);
-        let bind = move |address| match known.lock().contains(&address) {
-            true => Ok(address),
-            false => Err(io::Error::from(io::ErrorKind::AddrNotAvailable)),
+        let bind = move |address| {
+            if known.lock().contains(&address) {
+                Ok(address)
+            } else {
+                Err(io::Error::from(io::ErrorKind::AddrNotAvailable))
+            }
         };
         (has, Arc::new(bind))
     }

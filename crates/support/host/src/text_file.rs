@@ -46,8 +46,9 @@ pub fn detect_utf16(bytes: &[u8]) -> Option<&'static Encoding> {
         let alternate = bytes.iter().skip(offset).step_by(2);
         alternate.filter(|byte| **byte == 0).count() > bytes.len() / 4
     };
-    match has_zeros(1) {
-        true => Some(UTF_16LE),
-        false => has_zeros(0).then_some(UTF_16BE),
+    if has_zeros(1) {
+        Some(UTF_16LE)
+    } else {
+        has_zeros(0).then_some(UTF_16BE)
     }
 }

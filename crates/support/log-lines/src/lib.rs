@@ -14,9 +14,12 @@ pub fn with_causes(error: &dyn Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
     causes
         .map(ToString::to_string)
-        .fold(error.to_string(), |text, cause| match text.contains(&cause) {
-            true => text,
-            false => format!("{text}: {cause}"),
+        .fold(error.to_string(), |text, cause| {
+            if text.contains(&cause) {
+                text
+            } else {
+                format!("{text}: {cause}")
+            }
         })
 }
 

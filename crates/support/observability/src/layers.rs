@@ -66,9 +66,10 @@ impl GlobalFilter {
 
 impl<S: Subscriber> Layer<S> for GlobalFilter {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        match self.wants(metadata) {
-            true => Interest::always(),
-            false => Interest::never(),
+        if self.wants(metadata) {
+            Interest::always()
+        } else {
+            Interest::never()
         }
     }
 

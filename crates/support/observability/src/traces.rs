@@ -286,9 +286,10 @@ impl TraceLayer {
             (&root.attributes, now - root.started, stages.client_time(now));
         let (is_call, command) = (root.name == conventions::RPC, attributes.get("command"));
         // IDLE and streams last as long as the client wants.
-        let waited = match is_call || command == Some("idle") {
-            true => stages.longest_visit(now),
-            false => elapsed.saturating_sub(of_client),
+        let waited = if is_call || command == Some("idle") {
+            stages.longest_visit(now)
+        } else {
+            elapsed.saturating_sub(of_client)
         };
         let message = match root.error() {
             Some(_) if !is_call => "failed command",

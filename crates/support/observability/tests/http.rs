@@ -9,9 +9,12 @@ use observability::{GroupHealth, Health, Metrics, State, router};
 use tower::ServiceExt;
 
 fn health(ready: Arc<AtomicBool>) -> Health {
-    let readiness = move || match ready.load(Ordering::Relaxed) {
-        true => State::Good,
-        false => State::Bad("tables are being rebuilt".to_owned()),
+    let readiness = move || {
+        if ready.load(Ordering::Relaxed) {
+            State::Good
+        } else {
+            State::Bad("tables are being rebuilt".to_owned())
+        }
     };
     let group = |group, leader: Option<u64>| GroupHealth {
         group,

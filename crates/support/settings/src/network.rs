@@ -23,9 +23,10 @@ impl Value for IpNet {
 
     fn to_toml(&self) -> String {
         let alone = self.prefix_len() == self.max_prefix_len();
-        quoted(&match alone {
-            true => self.addr().to_string(),
-            false => self.to_string(),
+        quoted(&if alone {
+            self.addr().to_string()
+        } else {
+            self.to_string()
         })
     }
 }

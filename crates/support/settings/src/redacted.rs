@@ -27,11 +27,12 @@ impl Settings {
             .effective()
             .iter()
             .filter(|option| option.origin != Origin::Default);
-        let line = |option: &crate::Effective| match plain.iter().any(|key| key == option.key)
-            || ["\"\"", "[]"].contains(&&*option.value)
-        {
-            true => format!("{} = {}", option.key, option.value),
-            false => format!("{} = [withheld]", option.key),
+        let line = |option: &crate::Effective| {
+            if plain.iter().any(|key| key == option.key) || ["\"\"", "[]"].contains(&&*option.value) {
+                format!("{} = {}", option.key, option.value)
+            } else {
+                format!("{} = [withheld]", option.key)
+            }
         };
         set.map(line).collect()
     }

@@ -173,9 +173,10 @@ impl Value for PathBuf {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        match words.is_empty() {
-            true => Err("the path must not be empty".to_owned()),
-            false => Ok(Self::from(words)),
+        if words.is_empty() {
+            Err("the path must not be empty".to_owned())
+        } else {
+            Ok(Self::from(words))
         }
     }
 

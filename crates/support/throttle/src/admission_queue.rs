@@ -157,10 +157,12 @@ impl Drop for Place {
     fn drop(&mut self) {
         let queue = &self.queue;
         let is_quick = self.taken.elapsed() < QUICK_TRIP + self.distance;
-        let places = match is_quick {
-            true if queue.free.available_permits() == 0 && queue.resize(1) => 2,
-            false if queue.resize(-1) => 0,
-            true | false => 1,
+        let places = if is_quick && queue.free.available_permits() == 0 && queue.resize(1) {
+            2
+        } else if !is_quick && queue.resize(-1) {
+            0
+        } else {
+            1
         };
         queue.free.add_permits(places);
     }

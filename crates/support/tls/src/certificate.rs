@@ -93,9 +93,10 @@ impl ServedCertificate {
     /// Fails if this certificate is not currently valid but `other`, which it would replace, is. This guards against
     /// restored files and wrong clocks.
     pub(crate) fn check_can_replace(&self, other: &Self, now: SystemTime) -> Result<(), TlsError> {
-        match other.lifetime.contains(now) && !self.lifetime.contains(now) {
-            true => Err(TlsError::ReplacementNotValid),
-            false => Ok(()),
+        if other.lifetime.contains(now) && !self.lifetime.contains(now) {
+            Err(TlsError::ReplacementNotValid)
+        } else {
+            Ok(())
         }
     }
 

@@ -154,9 +154,10 @@ impl ProducesTickets for TicketsUnlessClientCertificate {
 
     fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
         let has_proof = PRESENTED.try_with(|presented| presented.borrow().proof.is_some());
-        match has_proof.unwrap_or(false) {
-            true => None,
-            false => self.0.encrypt(plain),
+        if has_proof.unwrap_or(false) {
+            None
+        } else {
+            self.0.encrypt(plain)
         }
     }
 

@@ -84,9 +84,10 @@ pub(crate) fn lock_directory(directory: &Path) -> Option<File> {
 
 /// Fsyncs a directory.
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    let directory = match directory.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => directory,
+    let directory = if directory.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        directory
     };
     File::open(directory)?.sync_all()
 }

@@ -57,9 +57,10 @@ pub fn linearize<S: Clone + Ord, E>(
         configurations: initial.into_iter().map(|state| (state, 0)).collect(),
     };
     for (_, ends, at) in events(operations) {
-        match ends {
-            false => search.begin(at)?,
-            true => search.end(at)?,
+        if ends {
+            search.end(at)?;
+        } else {
+            search.begin(at)?;
         }
     }
     Ok(search
@@ -211,9 +212,12 @@ mod tests {
     }
 
     fn check(operations: &[Operation<(bool, u8)>]) -> Result<BTreeSet<u8>, LinearizeError> {
-        linearize([0].into(), operations, |state, (is_read, value)| match is_read {
-            true => (state == value).then_some(*state),
-            false => Some(*value),
+        linearize([0].into(), operations, |state, (is_read, value)| {
+            if *is_read {
+                (state == value).then_some(*state)
+            } else {
+                Some(*value)
+            }
         })
     }
 

@@ -48,9 +48,12 @@ impl Numbers {
                 _ => ranges.push((*number, *number)),
             }
         }
-        let text = |(from, to): &(u32, u32)| match from == to {
-            true => from.to_string(),
-            false => format!("{from}:{to}"),
+        let text = |(from, to): &(u32, u32)| {
+            if from == to {
+                from.to_string()
+            } else {
+                format!("{from}:{to}")
+            }
         };
         ranges.iter().map(text).collect::<Vec<_>>().join(",")
     }

@@ -270,9 +270,10 @@ impl Inner {
     fn begin_lasting_fault(&mut self, node: Option<String>) {
         let packs = Vec::from_iter(self.objects.keys().copied().filter(|name| is_pack(*name)));
         if self.denied.take().is_none() {
-            match self.random.chance(70) {
-                true => self.failing.extend(self.random.pick(&packs)),
-                false => self.denied = node,
+            if self.random.chance(70) {
+                self.failing.extend(self.random.pick(&packs));
+            } else {
+                self.denied = node;
             }
         }
     }

@@ -105,9 +105,10 @@ impl SimChannel {
     ) -> Result<T, StoreError> {
         let answered = async {
             let answer = answer.await;
-            match self.network.deliver(&self.to, &self.from).await {
-                true => answer,
-                false => Err(StoreError::OutcomeUnknown),
+            if self.network.deliver(&self.to, &self.from).await {
+                answer
+            } else {
+                Err(StoreError::OutcomeUnknown)
             }
         };
         tokio::select! {
@@ -126,9 +127,10 @@ impl SimChannel {
         gone: &CancellationToken,
     ) -> Result<T, StoreError> {
         let called = async {
-            match self.network.deliver(&self.from, &self.to).await {
-                true => self.answered(answer, gone).await,
-                false => Err(StoreError::OutcomeUnknown),
+            if self.network.deliver(&self.from, &self.to).await {
+                self.answered(answer, gone).await
+            } else {
+                Err(StoreError::OutcomeUnknown)
             }
         };
         tokio::select! {
@@ -151,9 +153,10 @@ impl SimChannel {
                 if channel.process.is_cancelled() {
                     return Err(caller_gone());
                 }
-                match !gone.is_cancelled() && channel.network.deliver(&channel.to, &channel.from).await {
-                    true => item,
-                    false => Err(StoreError::unavailable("the node is down")),
+                if !gone.is_cancelled() && channel.network.deliver(&channel.to, &channel.from).await {
+                    item
+                } else {
+                    Err(StoreError::unavailable("the node is down"))
                 }
             }
         });

@@ -508,11 +508,14 @@ impl ClusterRun {
 
 /// The clients should work until the last fault and the operator's last command.
 fn pause_factor(options: &ClusterOptions) -> u32 {
-    match options.moves == Moves::Everything || options.has_queues {
-        _ if options.checks_service => 8,
-        _ if options.has_sites => 3,
-        true => 2,
-        false => 1,
+    if options.checks_service {
+        8
+    } else if options.has_sites {
+        3
+    } else if options.moves == Moves::Everything || options.has_queues {
+        2
+    } else {
+        1
     }
 }
 

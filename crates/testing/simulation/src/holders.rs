@@ -57,12 +57,13 @@ impl BlobHolders {
             .iter()
             .filter(|content| content.read(group, blob, 0, 1).is_ok());
         let holding = holding.count();
-        match holding > replicas.len() / 2 {
-            true => Ok(()),
-            false => Err(format!(
+        if holding > replicas.len() / 2 {
+            Ok(())
+        } else {
+            Err(format!(
                 "{blob} was acknowledged but is on only {holding} of {} replicas",
                 replicas.len()
-            )),
+            ))
         }
     }
 }

@@ -134,12 +134,13 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
 }
 
 fn one(seed: u64, arguments: &Arguments) -> Outcome {
-    match arguments.single {
-        true => run(&RunOptions {
+    if arguments.single {
+        run(&RunOptions {
             mutation: arguments.mutation,
             ..RunOptions::of_seed(seed)
-        }),
-        false => run_cluster(&ClusterOptions {
+        })
+    } else {
+        run_cluster(&ClusterOptions {
             mutation: arguments.mutation,
             has_bucket: arguments.has_bucket,
             has_queues: arguments.has_queues,
@@ -153,7 +154,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
                 None if arguments.moves == Moves::Nothing => ClusterOptions::of_seed(seed),
                 None => ClusterOptions::of_moves(arguments.moves, seed),
             }
-        }),
+        })
     }
 }
 

@@ -217,9 +217,10 @@ impl Network {
 
     /// Delivers a message from one machine to another and returns the receiver's services.
     pub(crate) async fn reach(&self, from: &str, to: &str) -> Option<Services> {
-        match self.deliver(from, to).await {
-            true => self.state.lock().listening.get(to).cloned(),
-            false => None,
+        if self.deliver(from, to).await {
+            self.state.lock().listening.get(to).cloned()
+        } else {
+            None
         }
     }
 

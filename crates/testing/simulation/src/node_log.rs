@@ -30,9 +30,10 @@ impl Subscriber for NodeLog {
             // Writing to a string cannot fail.
             let _ = write!(line, " {field}={value:?}");
         });
-        match line.contains("blob is lost") {
-            true => self.0.lock().violation(Check::Content, line),
-            false => self.0.lock().log(line),
+        if line.contains("blob is lost") {
+            self.0.lock().violation(Check::Content, line);
+        } else {
+            self.0.lock().log(line);
         }
     }
 

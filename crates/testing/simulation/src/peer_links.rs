@@ -102,9 +102,10 @@ impl SimPeerLink {
     /// Carries a response back, which may be delayed or lost.
     async fn answered<T>(&self, response: Result<T, StoreError>) -> Result<T, StoreError> {
         let network = self.network().ok_or(StoreError::OutcomeUnknown)?;
-        match network.deliver(&self.to, &self.from).await {
-            true => response,
-            false => Err(StoreError::OutcomeUnknown),
+        if network.deliver(&self.to, &self.from).await {
+            response
+        } else {
+            Err(StoreError::OutcomeUnknown)
         }
     }
 

@@ -76,9 +76,12 @@ fn jmap_server(
         scripts: router.clone(),
         emails: router,
         environment,
-        support: Box::new(move || match edits_stepwise.load(Ordering::Relaxed) {
-            true => jmap::StorageSupport::Stepwise,
-            false => jmap::StorageSupport::Sharing,
+        support: Box::new(move || {
+            if edits_stepwise.load(Ordering::Relaxed) {
+                jmap::StorageSupport::Stepwise
+            } else {
+                jmap::StorageSupport::Sharing
+            }
         }),
     };
     jmap::server(options, parts, &opentelemetry::global::meter("simulation"))

@@ -150,9 +150,10 @@ mailstore::mail_calls!(
                 _ => request,
             };
             let submit = |node: Node| async move {
-                match contents.is_empty() {
-                    true => node.submit(caller, request, command).await,
-                    false => node.submit_with_content(caller, request, command, contents).await,
+                if contents.is_empty() {
+                    node.submit(caller, request, command).await
+                } else {
+                    node.submit_with_content(caller, request, command, contents).await
                 }
             };
             self.call(submit).await

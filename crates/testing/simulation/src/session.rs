@@ -186,9 +186,10 @@ impl Session {
         self.router
             .check_append(&self.caller, mailbox, bytes.len() as u64, None)
             .await?;
-        let (stored, contents) = match bytes.len() <= PIECE_BYTES {
-            true => (stored_blob_of(bytes), vec![Bytes::copy_from_slice(bytes)]),
-            false => (self.upload(bytes).await?, Vec::new()),
+        let (stored, contents) = if bytes.len() <= PIECE_BYTES {
+            (stored_blob_of(bytes), vec![Bytes::copy_from_slice(bytes)])
+        } else {
+            (self.upload(bytes).await?, Vec::new())
         };
         let message = self.message(stored, flags);
         let append = MessageCommand::Append {

@@ -106,15 +106,13 @@ impl ClusterRun {
     }
 
     pub(crate) fn switch_over(&mut self) {
-        if let Some(site) =
-            self.fixture
-                .world
-                .topology()
-                .and_then(|topology| match topology.sites.is_preparing {
-                    true => Some(topology.sites.primary.clone()),
-                    false => topology.sites.standby.clone(),
-                })
-        {
+        if let Some(site) = self.fixture.world.topology().and_then(|topology| {
+            if topology.sites.is_preparing {
+                Some(topology.sites.primary.clone())
+            } else {
+                topology.sites.standby.clone()
+            }
+        }) {
             self.submit(Duration::ZERO, Command::ChangeSites(SiteChange::SwitchOver(site)));
         }
     }

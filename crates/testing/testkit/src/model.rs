@@ -192,9 +192,10 @@ impl AccountModel {
     /// Fails if `more` additional mailboxes would exceed the quota.
     fn check_mailboxes(&self, more: usize) -> Result<(), Rejection> {
         let count = (self.mailboxes.len() + more) as u64;
-        match more > 0 && self.limits.mailboxes.is_some_and(|limit| count > limit) {
-            true => Err(Rejection::OverQuota),
-            false => Ok(()),
+        if more > 0 && self.limits.mailboxes.is_some_and(|limit| count > limit) {
+            Err(Rejection::OverQuota)
+        } else {
+            Ok(())
         }
     }
 

@@ -246,9 +246,10 @@ impl Client {
             return code;
         }
         let before = std::mem::replace(&mut self.last_code, code.clone());
-        match !before.is_empty() && self.every(ONE_OF) {
-            true => before,
-            false => code,
+        if !before.is_empty() && self.every(ONE_OF) {
+            before
+        } else {
+            code
         }
     }
 

@@ -139,9 +139,10 @@ impl Client {
 
 fn remaining(deadline: Instant) -> io::Result<Duration> {
     let time = deadline.saturating_duration_since(Instant::now());
-    match time.is_zero() {
-        true => Err(io::ErrorKind::TimedOut.into()),
-        false => Ok(time),
+    if time.is_zero() {
+        Err(io::ErrorKind::TimedOut.into())
+    } else {
+        Ok(time)
     }
 }
 

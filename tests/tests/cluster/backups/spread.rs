@@ -36,10 +36,11 @@ fn copy_without_packs(from: &Path, to: &Path) {
         .map(|entry| entry.expect("an entry"))
     {
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
-        match path.is_dir() {
-            true if entry.file_name() == "packs" => {}
-            true => copy_without_packs(&path, &copy),
-            false => drop(std::fs::copy(path, copy).expect("a file")),
+        if !path.is_dir() {
+            std::fs::copy(path, copy).expect("a file");
+        } else if entry.file_name() == "packs" {
+        } else {
+            copy_without_packs(&path, &copy);
         }
     }
 }

@@ -37,9 +37,10 @@ impl Pop3 {
     fn accepted(&mut self) -> io::Result<()> {
         let mut response = String::new();
         self.0.read_line(&mut response)?;
-        match response.starts_with("+OK") {
-            true => Ok(()),
-            false => Err(io::Error::other(response)),
+        if response.starts_with("+OK") {
+            Ok(())
+        } else {
+            Err(io::Error::other(response))
         }
     }
 

@@ -27,8 +27,9 @@ pub(crate) async fn after_list(
         .reports
         .values()
         .filter_map(|report| report.backup.as_ref());
-    match backups.any(|backup| backup.is_split) {
-        true => Err(CliError::BackupSplit),
-        false => Ok(()),
+    if backups.any(|backup| backup.is_split) {
+        Err(CliError::BackupSplit)
+    } else {
+        Ok(())
     }
 }

@@ -92,9 +92,10 @@ fn parse_default_count(text: &str) -> Result<Limit, &'static str> {
 
 /// Refuses `none` and 0, which would be read as unlimited.
 fn parse_default_limit(text: &str, parse: fn(&str) -> Result<Limit, &'static str>) -> Option<Limit> {
-    match text.eq_ignore_ascii_case(SITE) {
-        true => Some(Limit(None)),
-        false => parse(text).ok().filter(|limit| limit.0 > Some(0)),
+    if text.eq_ignore_ascii_case(SITE) {
+        Some(Limit(None))
+    } else {
+        parse(text).ok().filter(|limit| limit.0 > Some(0))
     }
 }
 
@@ -107,8 +108,9 @@ fn parse_sharing(text: &str) -> Result<Setting<SharingPolicy>, &'static str> {
 }
 
 fn parse_alias_target(text: &str) -> Result<Setting<DomainName>, &'static str> {
-    match text.eq_ignore_ascii_case("none") {
-        true => Ok(Setting(None)),
-        false => parse_domain(text).map(|name| Setting(Some(name))),
+    if text.eq_ignore_ascii_case("none") {
+        Ok(Setting(None))
+    } else {
+        parse_domain(text).map(|name| Setting(Some(name)))
     }
 }

@@ -46,16 +46,17 @@ pub(super) async fn import(
             }
         }
     }
-    match format == Format::Json {
-        true => json::write_value(
+    if format == Format::Json {
+        json::write_value(
             console.output,
             &json!({ "queued": queued, "known": known, "skipped": skipped }),
-        )?,
-        false => writeln!(
+        )?;
+    } else {
+        writeln!(
             console.output,
             "found {} = queued {queued} + already known {known} + skipped {skipped}",
             queued + known + skipped
-        )?,
+        )?;
     }
     match skipped {
         0 => Ok(()),

@@ -37,9 +37,10 @@ pub(super) fn show(
 ) -> Result<(), CliError> {
     let standby_site = snapshot.topology.sites.standby.as_ref();
     let at_risk = snapshot.groups_with_standby(|standby| standby_site.is_some() && !standby.is_current());
-    match format == Format::Json {
-        true => json::write_value(console.output, &value(snapshot))?,
-        false => write_tables(snapshot, &at_risk, console)?,
+    if format == Format::Json {
+        json::write_value(console.output, &value(snapshot))?;
+    } else {
+        write_tables(snapshot, &at_risk, console)?;
     }
     let switching = format_groups(&snapshot.topology.switching_groups());
     let switching = switching.map(|groups| format!("the switchover of {groups} has not finished"));
@@ -103,9 +104,10 @@ fn write_tables(
     if switching > 0 {
         fields.push((
             "Switchover",
-            match topology.sites.is_preparing {
-                true => format!("to {}, filling its standbys", topology.sites.destination()),
-                false => format!("to {primary}, {} of {groups} groups done", groups - switching),
+            if topology.sites.is_preparing {
+                format!("to {}, filling its standbys", topology.sites.destination())
+            } else {
+                format!("to {primary}, {} of {groups} groups done", groups - switching)
             },
         ));
     }

@@ -203,10 +203,12 @@ async fn ask_backup(
             .and_then(|(replica, node)| snapshot.replica(*node, *replica));
         survivor.is_some_and(|survivor| survivor.last_index < Some(*saved))
     });
-    let remedy = match snapshot.topology.feature_level >= FeatureLevel::REMEDIES {
-        true if plan.lost.is_empty() => "The site catches up from it while it serves",
-        true => "Run `facteur backup catch-up` once all groups are restored",
-        false => "Afterwards, `facteur restore` gets that mail back",
+    let remedy = if snapshot.topology.feature_level < FeatureLevel::REMEDIES {
+        "Afterwards, `facteur restore` gets that mail back"
+    } else if plan.lost.is_empty() {
+        "The site catches up from it while it serves"
+    } else {
+        "Run `facteur backup catch-up` once all groups are restored"
     };
     let ahead = format_groups(&Vec::from_iter(ahead.map(|(group, _)| *group)));
     Ok(ahead

@@ -66,9 +66,10 @@ impl Certificates {
             self.refresh_cluster(&in_use, authority.as_ref()),
         ];
         self.warn_of_expiry();
-        match outcomes.contains(&Reload::Replaced) {
-            true => Reload::Replaced,
-            false => Reload::Unchanged,
+        if outcomes.contains(&Reload::Replaced) {
+            Reload::Replaced
+        } else {
+            Reload::Unchanged
         }
     }
 

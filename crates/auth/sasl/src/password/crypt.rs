@@ -203,9 +203,10 @@ fn md5_crypt(password: &[u8], salt: &[u8]) -> String {
     for round in 0..1000 {
         let salt = if round % 3 == 0 { &[][..] } else { salt };
         let middle = if round % 7 == 0 { &[][..] } else { password };
-        hash = match round % 2 == 0 {
-            true => md5_of(&[&hash, salt, middle, password]),
-            false => md5_of(&[password, salt, middle, &hash]),
+        hash = if round % 2 == 0 {
+            md5_of(&[&hash, salt, middle, password])
+        } else {
+            md5_of(&[password, salt, middle, &hash])
         };
     }
     // Each permuted triple of bytes encodes to four characters, and the last byte to two.

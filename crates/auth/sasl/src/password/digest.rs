@@ -64,12 +64,11 @@ pub(super) fn md5_of(parts: &[&[u8]]) -> [u8; 16] {
 /// processing the key.
 pub(super) fn hmac_md5_states(password: &[u8]) -> [u8; 32] {
     let hashed;
-    let key = match password.len() > MD5_BLOCK_BYTES {
-        true => {
-            hashed = md5_of(&[password]);
-            &hashed[..]
-        }
-        false => password,
+    let key = if password.len() > MD5_BLOCK_BYTES {
+        hashed = md5_of(&[password]);
+        &hashed[..]
+    } else {
+        password
     };
     let mut block = [0; MD5_BLOCK_BYTES];
     block.iter_mut().zip(key).for_each(|(byte, key)| *byte = *key);

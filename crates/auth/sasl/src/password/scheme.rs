@@ -242,12 +242,13 @@ fn check_argon2(text: &str) -> Result<argon2::Params, AuthError> {
 
 fn plain(password: String, is_truncated: bool) -> Result<Scheme, AuthError> {
     let password = Zeroizing::new(password);
-    match password.is_empty() {
-        true => Err(AuthError::MalformedHash),
-        false => Ok(Scheme::Plain {
+    if password.is_empty() {
+        Err(AuthError::MalformedHash)
+    } else {
+        Ok(Scheme::Plain {
             password,
             is_truncated,
-        }),
+        })
     }
 }
 
@@ -285,9 +286,10 @@ fn salted(function: HashFunction, value: &Value<'_>) -> Result<Scheme, AuthError
 
 fn read_rounds(text: &str) -> Result<NonZeroU32, AuthError> {
     let rounds: NonZeroU32 = text.parse().map_err(|_| AuthError::MalformedHash)?;
-    match rounds.get() <= PBKDF2_ROUNDS_MAX {
-        true => Ok(rounds),
-        false => Err(AuthError::ExcessiveHashCost),
+    if rounds.get() <= PBKDF2_ROUNDS_MAX {
+        Ok(rounds)
+    } else {
+        Err(AuthError::ExcessiveHashCost)
     }
 }
 

@@ -133,9 +133,10 @@ fn without(mut rows: Vec<String>, listed: &[String]) -> Vec<String> {
 }
 
 fn table(rows: &[String]) -> String {
-    match rows.is_empty() {
-        true => String::new(),
-        false => format!("\n| Argument | Meaning |\n|---|---|\n{}", rows.concat()),
+    if rows.is_empty() {
+        String::new()
+    } else {
+        format!("\n| Argument | Meaning |\n|---|---|\n{}", rows.concat())
     }
 }
 

@@ -342,9 +342,10 @@ impl FileCheck<'_> {
 
     /// Resolves a path relative to the data directory.
     fn in_data_dir(&self, path: &Path) -> Option<PathBuf> {
-        match path.is_absolute() {
-            true => Some(path.to_owned()),
-            false => Some(self.data.as_ref()?.join(path)),
+        if path.is_absolute() {
+            Some(path.to_owned())
+        } else {
+            Some(self.data.as_ref()?.join(path))
         }
     }
 

@@ -151,10 +151,10 @@ impl Reporter {
         };
         let is_outage = self.unavailable > 0 && self.unavailable == self.incomplete + gaps;
         let failure = Failure::new(if is_outage { Exit::Unavailable } else { Exit::Data }, line);
-        Err(match is_dry_run {
-            true => failure,
-            false => failure
-                .advise("each item is listed above; run the same command again to retry those that failed"),
+        Err(if is_dry_run {
+            failure
+        } else {
+            failure.advise("each item is listed above; run the same command again to retry those that failed")
         })
     }
 }

@@ -68,9 +68,10 @@ async fn write(
             number: OutgoingNumber(message.number),
             created: message.created,
             // No account matches the hash of a closed one, but the cluster can still tell whether it has had the mail.
-            credentials: match account.state == AccountState::Active {
-                true => TrackingKey::of(&[&account.credentials.0]),
-                false => TrackingKey::of(&[]),
+            credentials: if account.state == AccountState::Active {
+                TrackingKey::of(&[&account.credentials.0])
+            } else {
+                TrackingKey::of(&[])
             },
             has_survived: false,
         };

@@ -57,9 +57,10 @@ impl InlineGate {
         let result = catch_unwind(AssertUnwindSafe(call));
         let ended = self.origin.elapsed();
         let passed = ended.saturating_sub(began);
-        let took = match passed > SHORT_MAX {
-            true => used.own_time(passed, ThreadUsage::by_this_thread()),
-            false => passed,
+        let took = if passed > SHORT_MAX {
+            used.own_time(passed, ThreadUsage::by_this_thread())
+        } else {
+            passed
         };
         self.record(took, ended);
         result
@@ -104,9 +105,10 @@ impl ThreadUsage {
 
     /// Returns the duration of a call that just ended, excluding preemption if that can be determined.
     fn own_time(self, passed: Duration, now: Self) -> Duration {
-        match now.waits == self.waits && now != self {
-            true => now.cpu_time.saturating_sub(self.cpu_time),
-            false => passed,
+        if now.waits == self.waits && now != self {
+            now.cpu_time.saturating_sub(self.cpu_time)
+        } else {
+            passed
         }
     }
 }

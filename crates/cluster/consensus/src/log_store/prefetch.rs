@@ -63,11 +63,12 @@ pub(crate) async fn complete(entries: Vec<Entry>) -> io::Result<Vec<Entry>> {
     let range = first.log_id.index..=last.log_id.index;
     let read = log.entries(range.clone(), usize::MAX).await?;
     let id = |entry: &Entry| entry.log_id;
-    match read.iter().map(id).eq(entries.iter().map(id)) {
-        true => Ok(read),
-        false => Err(io::Error::other(format!(
+    if read.iter().map(id).eq(entries.iter().map(id)) {
+        Ok(read)
+    } else {
+        Err(io::Error::other(format!(
             "the committed entries {range:?} have left the log before they were applied"
-        ))),
+        )))
     }
 }
 

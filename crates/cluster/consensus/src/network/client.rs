@@ -250,9 +250,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let (history, term) = (&self.network.history, request.vote.leader_id.term);
         let lineage = history.lineage(term, self.target);
         let (acknowledged, payload) = (lineage.acknowledged, messages::encode_append(&request, lineage));
-        let deadline = match request.entries.is_empty() {
-            true => option.soft_ttl(),
-            false => option.soft_ttl() * APPEND_DEADLINE_FACTOR + transmission_time(payload.len()),
+        let deadline = if request.entries.is_empty() {
+            option.soft_ttl()
+        } else {
+            option.soft_ttl() * APPEND_DEADLINE_FACTOR + transmission_time(payload.len())
         };
         let response = self.send(PeerCallKind::AppendEntries, payload, deadline).await;
         self.is_unacknowledged = !request.entries.is_empty() && matches!(response, Err(Error::Timeout));

@@ -102,9 +102,10 @@ impl<M: Machine> TypedBatch<M> {
 impl<M: Machine> DecodedBatch for TypedBatch<M> {
     fn cost(&self) -> CallCost {
         let is_short = |command| self.machine.cost(command) == CallCost::Short;
-        match self.commands().all(is_short) {
-            true => CallCost::Short,
-            false => CallCost::Long,
+        if self.commands().all(is_short) {
+            CallCost::Short
+        } else {
+            CallCost::Long
         }
     }
 

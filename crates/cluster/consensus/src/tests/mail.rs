@@ -240,9 +240,10 @@ fn rows_command() -> impl Strategy<Value = (Subject, Command)> {
     });
     let command = prop_oneof![4 => install, 1 => Just(RowsCommand::Remove)];
     (0..4_u8, any::<bool>(), command).prop_map(|(number, of_account, command)| {
-        let subject = match of_account {
-            true => Subject::Account(account(number)),
-            false => Subject::Address(address(number)),
+        let subject = if of_account {
+            Subject::Account(account(number))
+        } else {
+            Subject::Address(address(number))
         };
         (subject, Command::Rows(command))
     })

@@ -60,21 +60,21 @@ pub fn reported(state: &ClusterState) -> Vec<String> {
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let failing = distinct(&cluster.state).map(|found| {
-        let (summary, fix) = match found.is_restoring {
-            true => {
-                let advice =
+        let (summary, fix) = if found.is_restoring {
+let advice =
                     "Wait for the restore. If it was interrupted, repeat it with the same arguments.";
                 (
                     "a restore is unfinished",
                     Fix::new(advice, "facteur restore --help"),
                 )
-            }
-            false if cluster.state.topology.backup.has_yielded => (
+            } else if cluster.state.topology.backup.has_yielded {
+(
                 "backups have stopped, queued mail is held and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
                 after_yielding(cluster),
-            ),
-            false => ("backups do not work", test_destination(cluster, found.first)),
-        };
+            )
+} else {
+("backups do not work", test_destination(cluster, found.first))
+};
         Problem::new(Check::Backups, &format!("{}: {summary}", found.names), fix).in_detail(&found.line())
     });
     let overdue = cluster.processes.iter().filter_map(|process| {

@@ -29,14 +29,13 @@ pub(super) fn disagreements(cluster: &Diagnosis) -> Vec<Problem> {
         findings.entry((can_heal, detail)).or_default().push(*id);
     }
     let problems = findings.into_iter().filter_map(|((can_heal, detail), groups)| {
-        let advice = match can_heal {
-            true => "The cluster corrects this within a minute, once the group has a leader and its nodes respond. Stop no node meanwhile.",
-            false => {
-                "Start the nodes of those voters with their data, if they still have it. Otherwise no leader can be elected: \
+        let advice = if can_heal {
+"The cluster corrects this within a minute, once the group has a leader and its nodes respond. Stop no node meanwhile."
+} else {
+"Start the nodes of those voters with their data, if they still have it. Otherwise no leader can be elected: \
                  stop all storage nodes, and run `facteur recover` on one that has a replica of every group, or \
                  `facteur salvage` on each."
-            }
-        };
+            };
         let text = format!("{}: Raft and the topology disagree ({detail})", format_groups(&groups)?);
         let fix = Fix::new(advice, format!("facteur group show {}", groups.first()?.0));
         Some(Problem::new(Check::Nodes, &text, fix))

@@ -13,9 +13,10 @@ pub(super) fn broken(cluster: &Diagnosis) -> Vec<Problem> {
             "{} cannot reach {node}, which responds through another node",
             Process::from(process).name
         );
-        let effect = match process.has_role("storage") {
-            true => "Nothing is replicated over that link, but the node is not lost: do not replace it.",
-            false => "Its users are served through the other node meanwhile.",
+        let effect = if process.has_role("storage") {
+            "Nothing is replicated over that link, but the node is not lost: do not replace it."
+        } else {
+            "Its users are served through the other node meanwhile."
         };
         let advice = format!(
             "{effect} Check the firewalls, routes and name resolution between the two. Then check again."

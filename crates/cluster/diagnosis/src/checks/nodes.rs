@@ -83,9 +83,10 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
                 word(&name)
             );
         }
-        let fix = match is_lost {
-            true => replace_disk(cluster, node),
-            false => cluster.node_process(node).start(advice),
+        let fix = if is_lost {
+            replace_disk(cluster, node)
+        } else {
+            cluster.node_process(node).start(advice)
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
@@ -125,12 +126,13 @@ fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
         .pod
         .filter(|_| is_name_free)
         .map(|pod| word(&pod));
-    match groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
-        true => Fix::new(
+    if groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
+        Fix::new(
             "Its replicas are rebuilt on other nodes automatically.",
             "facteur layout watch",
-        ),
-        false => match pod {
+        )
+    } else {
+        match pod {
             Some(pod) => Fix::new(
                 "Give its pod an empty volume; it then joins by itself.",
                 format!("kubectl delete --wait=false pvc/data-{pod} pod/{pod}"),
@@ -139,25 +141,26 @@ fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
                 "Start it with an empty data directory, or add another node.",
                 "facteur node add",
             ),
-        },
+        }
     }
 }
 
 /// Describes a node that runs, but has lost its data.
 fn blank(cluster: &Diagnosis, name: &str, has_leaders: bool) -> (String, Fix) {
-    let fix = match has_leaders {
-        true => Fix::new(
+    let fix = if has_leaders {
+        Fix::new(
             "If its disk is only unmounted, mount it and restart the node. If the disk or volume is lost, replace the node; it then \
              joins by itself.",
             format!("facteur node replace {}", word(name)),
-        ),
-        false => Fix::new(
+        )
+    } else {
+        Fix::new(
             format!(
                 "Mount its disk and restart it, or start the other nodes. Do not replace a node now. {}",
                 recovery_advice(cluster)
             ),
             "facteur cluster members",
-        ),
+        )
     };
     (
         format!("{name} cannot rejoin: it has started with an empty data directory"),
@@ -180,16 +183,17 @@ fn recovery_advice(cluster: &Diagnosis) -> String {
 
 /// Describes a node that was refused because its data directory is an older copy.
 fn outdated(name: &str, has_leaders: bool) -> (String, Fix) {
-    let fix = match has_leaders {
-        true => Fix::new(
+    let fix = if has_leaders {
+        Fix::new(
             "Start it with its current data directory if that still exists. Otherwise replace it, and start it with an empty one.",
             format!("facteur node replace {}", word(name)),
-        ),
-        false => Fix::new(
+        )
+    } else {
+        Fix::new(
             "Start the other nodes. If all were restored from copies, stop them, and run `facteur recover` on the one with the \
              newest copy.",
             "facteur cluster members",
-        ),
+        )
     };
     (
         format!("{name} does not start: its data directory is an older copy"),

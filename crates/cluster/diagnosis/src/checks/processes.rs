@@ -22,9 +22,10 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
     if is_missing && has_reports && cluster.state.topology.feature_level >= REPORTS {
         let advice = "Start a process with the role `proxy`. If one is running, wait a minute if the storage nodes have just started; \
                       otherwise upgrade it to this version, and check that it reaches them.";
-        let command = match cluster.processes.iter().any(|process| process.pod.is_some()) {
-            true => "kubectl describe pods --selector app.kubernetes.io/component=proxy",
-            false => "systemctl restart facteur",
+        let command = if cluster.processes.iter().any(|process| process.pod.is_some()) {
+            "kubectl describe pods --selector app.kubernetes.io/component=proxy"
+        } else {
+            "systemctl restart facteur"
         };
         let fix = Fix {
             on: command.starts_with("systemctl").then(|| "a proxy".to_owned()),
@@ -38,9 +39,10 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
     }
     for report in &cluster.processes {
         let process = Process::from(report);
-        let check = match report.has_role("storage") {
-            true => Check::Nodes,
-            false => Check::Proxies,
+        let check = if report.has_role("storage") {
+            Check::Nodes
+        } else {
+            Check::Proxies
         };
         if !is_running(report) {
             let silent = span(report.silent);

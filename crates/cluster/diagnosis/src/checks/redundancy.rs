@@ -93,10 +93,11 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
     ];
     let problems = findings.into_iter().filter_map(|(finding, groups)| {
         let text = format!("{finding} in {}", format_groups(&groups)?);
-        let advice = match has_no_peer {
-            true => "No other node has a copy. The log names the accounts whose mail is missing; restore them from a backup.",
-            false => "It catches up by itself; stop no other node meanwhile. If it makes no progress, its log says why.",
-        };
+        let advice = if has_no_peer {
+"No other node has a copy. The log names the accounts whose mail is missing; restore them from a backup."
+} else {
+"It catches up by itself; stop no other node meanwhile. If it makes no progress, its log says why."
+};
         let fix = Fix::new(advice, format!("facteur group show {}", groups.first()?.0));
         Some(Problem::new(Check::Nodes, &text, fix))
     });

@@ -94,13 +94,19 @@ fn stalled_switchover(cluster: &Diagnosis, cause: &str) -> Option<(String, Strin
     let topology = &cluster.state.topology;
     let groups = format_groups(&topology.switching_groups())?;
     let destination = topology.sites.destination();
-    let origin = match topology.sites.is_preparing {
-        true => &topology.sites.primary,
-        false => topology.sites.standby.as_ref()?,
+    let origin = if topology.sites.is_preparing {
+        &topology.sites.primary
+    } else {
+        topology.sites.standby.as_ref()?
     };
-    let way_out = match topology.groups.keys().all(|group| cluster.state.leader(*group).is_some()) {
-        true => format!("To turn back, run `facteur site switchover {}`.", word(origin)),
-        false => "If most nodes of one site are lost, stop the rest of that site, and run `facteur site takeover` in the other.".to_owned(),
+    let way_out = if topology
+        .groups
+        .keys()
+        .all(|group| cluster.state.leader(*group).is_some())
+    {
+        format!("To turn back, run `facteur site switchover {}`.", word(origin))
+    } else {
+        "If most nodes of one site are lost, stop the rest of that site, and run `facteur site takeover` in the other.".to_owned()
     };
     Some((
         format!("the switchover to {destination} may have to wait in {groups}, because {cause}"),
@@ -196,12 +202,13 @@ pub fn describe_lost_domains(topology: &Topology) -> String {
             .iter()
             .map(ToString::to_string),
     );
-    match names.is_empty() {
-        true => unknown.to_owned(),
-        false => format!(
+    if names.is_empty() {
+        unknown.to_owned()
+    } else {
+        format!(
             "These domains lose their settings, such as limits and a suspension: {}. {unknown}",
             names.join(", ")
-        ),
+        )
     }
 }
 

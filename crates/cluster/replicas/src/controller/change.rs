@@ -198,9 +198,10 @@ fn next_step(
             > added.len()
             || gone.count() * 2 >= wanted.len();
         // What Raft has begun is completed: the old replica may no longer be there to go back to.
-        let has_begun = match added.is_empty() {
-            false => added.iter().any(|added| voters.contains_key(added)),
-            true => view.changing || voters == wanted,
+        let has_begun = if added.is_empty() {
+            view.changing || voters == wanted
+        } else {
+            added.iter().any(|added| voters.contains_key(added))
         };
         if is_doomed && !has_begun {
             // Without the learner, a delayed promotion fails.

@@ -63,9 +63,10 @@ impl AnyGroup {
 
     /// Returns whether this replica leads with a quorum, or is in contact with a leader.
     pub(super) fn has_leader(&self) -> bool {
-        match of_either!(self, leads()) {
-            true => self.has_quorum_contact(),
-            false => of_either!(self, has_leader_contact()),
+        if of_either!(self, leads()) {
+            self.has_quorum_contact()
+        } else {
+            of_either!(self, has_leader_contact())
         }
     }
 

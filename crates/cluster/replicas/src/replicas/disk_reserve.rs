@@ -21,10 +21,11 @@ const BODY_BYTES_PER_TABLE_BYTE: u64 = 32;
 
 /// Returns whether the disk counts as low on space, given the previous result.
 fn is_low_on_space(free_bytes: u64, reserve_bytes: u64, lacked: bool) -> bool {
-    let margin = match lacked {
-        true => reserve_bytes / 4,
+    let margin = if lacked {
+        reserve_bytes / 4
+    } else {
         // A small margin, so that leadership moves before mail is rejected.
-        false => reserve_bytes / 16,
+        reserve_bytes / 16
     };
     free_bytes < reserve_bytes.saturating_add(margin)
 }
@@ -137,14 +138,15 @@ impl Replicas {
                 .disk_at_reserve
                 .store(lacks, Ordering::Relaxed);
             self.publish_step_down();
-            match lacks {
-                true => tracing::warn!(
+            if lacks {
+                tracing::warn!(
                     %directory,
                     free_bytes,
                     reserve_bytes,
                     "the disk has reached its reserve; transferring leadership to nodes with free space"
-                ),
-                false => tracing::info!(free_bytes, "the disk has free space again; accepting leadership"),
+                );
+            } else {
+                tracing::info!(free_bytes, "the disk has free space again; accepting leadership");
             }
         }
         if lacks {

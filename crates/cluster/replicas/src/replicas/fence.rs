@@ -246,12 +246,11 @@ impl Replicas {
     /// [`StoreError::Unavailable`] on a fenced node, and those of a read barrier.
     pub fn confirm_history(&self, id: GroupId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
-            match self.is_history_in_doubt() {
-                true => {
-                    self.compare_history(id).await?;
-                    self.await_other_groups(id).await
-                }
-                false => Ok(()),
+            if self.is_history_in_doubt() {
+                self.compare_history(id).await?;
+                self.await_other_groups(id).await
+            } else {
+                Ok(())
             }
         })
     }
@@ -294,9 +293,10 @@ impl Replicas {
                         "the backup has committed entries that the group's quorum lacks"
                     );
                     // Below feature level 12, only the terms show a takeover.
-                    self.fence(match Takeover::lies_between(group.status().term, saved.term) {
-                        true => Contradiction::Superseded(Takeover(saved.term)),
-                        false => Contradiction::RolledBack,
+                    self.fence(if Takeover::lies_between(group.status().term, saved.term) {
+                        Contradiction::Superseded(Takeover(saved.term))
+                    } else {
+                        Contradiction::RolledBack
                     });
                     return Err(FENCED);
                 }

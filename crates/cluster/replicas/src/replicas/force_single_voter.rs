@@ -61,19 +61,16 @@ impl Replicas {
         policy: GapPolicy,
     ) -> Result<Option<LogGap>, Error> {
         let inner = &self.inner;
-        match replica.0 == TOPOLOGY {
-            true => {
-                inner
-                    .topology
-                    .recover(replica, Arc::new(TopologyMachine), policy)
-                    .await
-            }
-            false => {
-                inner
-                    .groups
-                    .recover(replica, Arc::clone(&inner.machine), policy)
-                    .await
-            }
+        if replica.0 == TOPOLOGY {
+            inner
+                .topology
+                .recover(replica, Arc::new(TopologyMachine), policy)
+                .await
+        } else {
+            inner
+                .groups
+                .recover(replica, Arc::clone(&inner.machine), policy)
+                .await
         }
     }
 
@@ -173,9 +170,10 @@ impl Replicas {
         let epoch = initial.epoch;
         let bootstrapped = self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
         // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase. A takeover raises it at once.
-        match bootstrapped.feature_level >= FeatureLevel::IDENTITIES {
-            true => Ok(bootstrapped),
-            false => self.raise_epoch_above(epoch).await.map_err(failed),
+        if bootstrapped.feature_level >= FeatureLevel::IDENTITIES {
+            Ok(bootstrapped)
+        } else {
+            self.raise_epoch_above(epoch).await.map_err(failed)
         }
     }
 

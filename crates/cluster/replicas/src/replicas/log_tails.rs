@@ -150,9 +150,10 @@ impl Replicas {
             }
             saved.tails.extend(head);
         }
-        match saved == before {
-            true => Ok(()),
-            false => self.write_file(HEADS_FILE, saved.encode_to_vec()).await,
+        if saved == before {
+            Ok(())
+        } else {
+            self.write_file(HEADS_FILE, saved.encode_to_vec()).await
         }
     }
 
@@ -265,9 +266,10 @@ impl Replicas {
                 |number| number > known.backup.settled || known.backup.forks.contains_key(&number);
             saved.tails.retain(|tail| is_needed(Takeover(tail.takeover)));
         }
-        let heads = match self.is_taking_over() {
-            true => Vec::new(),
-            false => self.read_saved(HEADS_FILE).await?.tails,
+        let heads = if self.is_taking_over() {
+            Vec::new()
+        } else {
+            self.read_saved(HEADS_FILE).await?.tails
         };
         for &group in groups {
             if !saved

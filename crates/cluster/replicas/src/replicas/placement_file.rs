@@ -54,9 +54,10 @@ pub(super) fn check_unneeded(
         here.iter()
             .any(|(group, replica)| listed.replica_here(*group) != Some(*replica))
     };
-    match log.groups().iter().all(is_placed) && !(is_founding && known.is_some_and(has_left)) {
-        true => Ok(()),
-        false => Err(FILE.corrupt("the file is missing")),
+    if log.groups().iter().all(is_placed) && !(is_founding && known.is_some_and(has_left)) {
+        Ok(())
+    } else {
+        Err(FILE.corrupt("the file is missing"))
     }
 }
 

@@ -69,9 +69,10 @@ impl Replicas {
     /// Lets the diverged replicas run again, as the only voters of their groups.
     pub(super) async fn lift_quarantine(&self) -> Result<(), StartError> {
         let lifted = std::mem::take(&mut self.inner.quarantine.0.lock().replicas);
-        match lifted.is_empty() {
-            true => Ok(()),
-            false => self.save_quarantine().await,
+        if lifted.is_empty() {
+            Ok(())
+        } else {
+            self.save_quarantine().await
         }
     }
 

@@ -136,9 +136,10 @@ impl Replicas {
 
     async fn advance(&self, id: GroupId, group: &AnyGroup, progress: Progress) -> Progress {
         let has_reached = |index: u64| {
-            let complete = match id == TOPOLOGY {
-                true => group.status().applied.map(|applied| applied.index),
-                false => self.inner.fills.complete_index(id, group.replica()),
+            let complete = if id == TOPOLOGY {
+                group.status().applied.map(|applied| applied.index)
+            } else {
+                self.inner.fills.complete_index(id, group.replica())
             };
             complete >= Some(index)
         };

@@ -34,9 +34,10 @@ impl Replicas {
     fn describe(&self, replica: &consensus::Group<MailMachine>) -> GroupStatus {
         let (status, group) = (replica.status(), replica.id());
         let placement = self.placement();
-        let is_led = match status.role == Role::Leader {
-            true => replica.has_quorum_contact(),
-            false => replica.has_leader_contact(),
+        let is_led = if status.role == Role::Leader {
+            replica.has_quorum_contact()
+        } else {
+            replica.has_leader_contact()
         };
         let leader = match &status.leader {
             _ if !is_led => LeaderStatus::Unknown,
@@ -137,9 +138,10 @@ impl Replication for Replicas {
         let barrier = self.group(group)?.read_barrier().await;
         barrier.map_err(|error| self.store_error(&error))?;
         // Otherwise the first requests to a new site would get the features of the first release.
-        match self.feature_level() == FeatureLevel::default() {
-            true => Err(StoreError::unavailable("the cluster is still forming")),
-            false => Ok(()),
+        if self.feature_level() == FeatureLevel::default() {
+            Err(StoreError::unavailable("the cluster is still forming"))
+        } else {
+            Ok(())
         }
     }
 

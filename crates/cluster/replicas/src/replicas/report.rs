@@ -41,10 +41,11 @@ struct NodeHealth {
 
 impl NodeHealth {
     fn silent(self, now: Instant) -> Duration {
-        match self.answers {
-            true => Duration::ZERO,
+        if self.answers {
+            Duration::ZERO
+        } else {
             // Zero means reachable, so report at least one second.
-            false => (now - self.at).max(Duration::from_secs(1)),
+            (now - self.at).max(Duration::from_secs(1))
         }
     }
 }

@@ -134,12 +134,13 @@ impl Replicas {
         if self.disk_at_reserve() && self.is_standby(id) {
             return Err(StoreError::NoSpace);
         }
-        let _permit = match self
+        let _permit = if self
             .own_point(group.replica())
             .is_some_and(RecoveryPoint::is_current)
         {
-            true => None,
-            false => Some(refills.acquire().await),
+            None
+        } else {
+            Some(refills.acquire().await)
         };
         let (newest, mut watch) = (targets.newest(id), group.watch());
         let index = newest.map(|target| target.index);

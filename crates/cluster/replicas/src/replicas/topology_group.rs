@@ -166,9 +166,10 @@ impl Replicas {
 
     /// Shortens an interval while the cluster is forming, because no request is served until then.
     pub(crate) fn poll_interval(&self, usual: Duration) -> Duration {
-        match self.inner.formats.level() == FeatureLevel::default() {
-            true => usual / 20,
-            false => usual,
+        if self.inner.formats.level() == FeatureLevel::default() {
+            usual / 20
+        } else {
+            usual
         }
     }
 
@@ -299,15 +300,14 @@ impl TopologyHandler for Replicas {
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
-        match is_announcement_of(name, &command) {
-            true => {
-                self.submit(Submission {
-                    command,
-                    force: false,
-                })
-                .await
-            }
-            false => Err(StoreError::Unauthorized),
+        if is_announcement_of(name, &command) {
+            self.submit(Submission {
+                command,
+                force: false,
+            })
+            .await
+        } else {
+            Err(StoreError::Unauthorized)
         }
     }
 

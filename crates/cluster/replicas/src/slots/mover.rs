@@ -313,15 +313,16 @@ impl<L: SlotLedger> SlotMover<L> {
                 None => tokio::time::sleep(FROZEN_PAUSE).await,
             }
         };
-        match self
+        if self
             .replicas
             .standbys_have_copy(slots, upto, Source::Frozen)
             .await
         {
-            true => self.ledger.decide(slots.moving, &holders).await,
-            false => Err(StoreError::unavailable(
+            self.ledger.decide(slots.moving, &holders).await
+        } else {
+            Err(StoreError::unavailable(
                 "the second site has not confirmed the final changes",
-            )),
+            ))
         }
     }
 

@@ -85,9 +85,10 @@ pub(super) fn encrypt_inline(
 
 /// Rejects external content that would be mistaken for an encrypted body.
 pub(super) fn check_prefix(data: &[u8]) -> Result<(), StoreError> {
-    match data.starts_with(&BODY_MAGIC) {
-        true => Err(RESERVED_PREFIX),
-        false => Ok(()),
+    if data.starts_with(&BODY_MAGIC) {
+        Err(RESERVED_PREFIX)
+    } else {
+        Ok(())
     }
 }
 

@@ -77,9 +77,12 @@ impl StoredContent {
                 .store
                 .reader(store_group(group), &store_blob(blob), range)
         };
-        let whole = |reader: blobstore::BlobReader| match reader.remaining() == length {
-            true => reader.compressed_chunk(),
-            false => Ok(None),
+        let whole = |reader: blobstore::BlobReader| {
+            if reader.remaining() == length {
+                reader.compressed_chunk()
+            } else {
+                Ok(None)
+            }
         };
         let read = self
             .inner

@@ -75,9 +75,10 @@ impl StoredContent {
             return Ok(());
         }
         let holders = self.inner.placement.holders(group);
-        let mut failure = match holders.is_empty() {
-            true => FetchFailure::Unreachable,
-            false => FetchFailure::Lost,
+        let mut failure = if holders.is_empty() {
+            FetchFailure::Unreachable
+        } else {
+            FetchFailure::Lost
         };
         for holder in holders {
             let fetched =

@@ -103,9 +103,12 @@ impl TopologyNodes for FakeNodes {
 /// Checks the maximum time until a process learns of a change that only node `informed` knows. All others believe that
 /// `hosts` hold the topology.
 async fn check(hosts: &[u64], informed: u64, seconds_max: u64) {
-    let known = |number| match number == informed {
-        true => directory(2, hosts),
-        false => directory(1, hosts),
+    let known = |number| {
+        if number == informed {
+            directory(2, hosts)
+        } else {
+            directory(1, hosts)
+        }
     };
     let nodes = (1..4).map(|number| (format!("node-{number}"), known(number)));
     let newest = TopologyCache::default();

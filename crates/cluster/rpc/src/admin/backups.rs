@@ -60,9 +60,10 @@ calls! {
             &self,
             request: RestoreRequest,
         ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
-            let method = match request.is_dry_run {
-                true => proto::backup::DRY_RUN_RESTORE,
-                false => proto::backup::RESTORE,
+            let method = if request.is_dry_run {
+                proto::backup::DRY_RUN_RESTORE
+            } else {
+                proto::backup::RESTORE
             };
             Ok(Items::decode(self.backups.call(method, request.into_wire()).await?))
         }
@@ -262,9 +263,10 @@ impl Wire<proto::RestoreRequest> for RestoreRequest {
             at,
             mailbox,
             uids,
-            destination: match original {
-                true => RestoreDestination::Original,
-                false => RestoreDestination::Separate,
+            destination: if original {
+                RestoreDestination::Original
+            } else {
+                RestoreDestination::Separate
             },
             is_dry_run: false,
         })

@@ -28,9 +28,10 @@ impl Format<TransferKind, bool> for IsCopy {
     }
 
     fn decode(is_copy: bool, _: &'static str) -> Result<TransferKind, DecodeError> {
-        Ok(match is_copy {
-            true => TransferKind::Copy,
-            false => TransferKind::Move,
+        Ok(if is_copy {
+            TransferKind::Copy
+        } else {
+            TransferKind::Move
         })
     }
 }

@@ -167,9 +167,10 @@ impl DefaultIfUnimplemented {
         request: Q,
     ) -> Result<A, StoreError> {
         let call = self.0.send(method, request).or_else(|status| {
-            std::future::ready(match status.code() == Code::Unimplemented {
-                true => Ok(A::default()),
-                false => Err(status),
+            std::future::ready(if status.code() == Code::Unimplemented {
+                Ok(A::default())
+            } else {
+                Err(status)
             })
         });
         self.0.complete(call).await

@@ -187,9 +187,10 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
 /// Blames the client for a request that does not decode.
 fn as_bad_request(status: Status) -> Status {
     let cause = std::error::Error::source(&status);
-    match cause.is_some_and(|cause| cause.is::<prost::DecodeError>()) {
-        true => Status::invalid_argument(status.message()),
-        false => status,
+    if cause.is_some_and(|cause| cause.is::<prost::DecodeError>()) {
+        Status::invalid_argument(status.message())
+    } else {
+        status
     }
 }
 

@@ -32,9 +32,10 @@ impl NodeClient {
         let content_bytes: u64 = contents.iter().map(|content| content.len() as u64).sum();
         // A script's content is part of the command.
         let command_bytes = change.encoded_command.len() as u64;
-        let changes = match content_bytes.max(command_bytes) > INLINE_MESSAGE_BYTES_MAX {
-            true => &self.bulk_changes,
-            false => &self.changes,
+        let changes = if content_bytes.max(command_bytes) > INLINE_MESSAGE_BYTES_MAX {
+            &self.bulk_changes
+        } else {
+            &self.changes
         };
         let response = changes.call(|number| proto::ChangeEnvelope {
             number,
@@ -116,9 +117,10 @@ async fn execute(
 ) -> Result<Reply, CallError> {
     decode!(change => (claim, id, command));
     let caller = Claim::presented_by(claim, presenter);
-    Ok(match contents.is_empty() {
-        true => node.submit(&caller, id, command).await?,
-        false => node.submit_with_content(&caller, id, command, contents).await?,
+    Ok(if contents.is_empty() {
+        node.submit(&caller, id, command).await?
+    } else {
+        node.submit_with_content(&caller, id, command, contents).await?
     })
 }
 

@@ -143,9 +143,10 @@ async fn address_record(
     request: proto::AddressRequest,
 ) -> Result<proto::AddressResponse, CallError> {
     decode!(request => AddressRequest { address, auto_provision => for_newcomer });
-    let record = match auto_provision {
-        true => node.auto_provision(&address).await?,
-        false => node.address_record(&address).await?,
+    let record = if auto_provision {
+        node.auto_provision(&address).await?
+    } else {
+        node.address_record(&address).await?
     };
     Ok(record.into_wire())
 }

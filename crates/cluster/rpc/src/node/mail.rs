@@ -90,9 +90,10 @@ calls! {
         async fn changes(&self, caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> Result<MailboxChanges, StoreError> {
             let (caller, mailbox, is_whole) = (Claim::of(caller), mailbox.clone(), since == ModSeq::ZERO);
             let request = encode!(ChangesRequest { caller, mailbox => encoded_mailbox, since });
-            let chunks = match is_whole {
-                true => self.requests.call(proto::mail::CHANGES, request).await?,
-                false => self.checks.call(proto::mail::CHANGES, request).await?,
+            let chunks = if is_whole {
+                self.requests.call(proto::mail::CHANGES, request).await?
+            } else {
+                self.checks.call(proto::mail::CHANGES, request).await?
             };
             Chunks::receive(chunks).await
         }

@@ -111,9 +111,10 @@ impl OwnCluster {
     /// Names the cluster in a call or a refusal.
     pub(crate) fn add_to(&self, headers: &mut MetadataMap) {
         if let Some((id, own)) = self.own() {
-            let takeover = match self.has_data {
-                true => own,
-                false => own.max(self.state.latest.borrow().takeover),
+            let takeover = if self.has_data {
+                own
+            } else {
+                own.max(self.state.latest.borrow().takeover)
             };
             headers.insert(CLUSTER_HEADER, id.clone());
             headers.insert(TAKEOVER_HEADER, takeover.0.into());

@@ -96,13 +96,13 @@ impl<T> Pending<T> {
     /// handshake completes long before it becomes the oldest.
     fn add(&mut self, network: IpAddr, handshake: T) -> Option<(IpAddr, T)> {
         let of = |network: IpAddr| self.0.iter().filter(|(from, _)| *from == network).count();
-        let crowded = match of(network) >= PER_ADDRESS_MAX {
-            true => Some(network),
-            false if self.0.len() >= TOTAL_MAX => {
-                let most = self.0.iter().max_by_key(|(from, _)| of(*from));
-                most.map(|(from, _)| *from)
-            }
-            false => None,
+        let crowded = if of(network) >= PER_ADDRESS_MAX {
+            Some(network)
+        } else if self.0.len() >= TOTAL_MAX {
+            let most = self.0.iter().max_by_key(|(from, _)| of(*from));
+            most.map(|(from, _)| *from)
+        } else {
+            None
         };
         let oldest = crowded.and_then(|crowded| self.0.iter().position(|(from, _)| *from == crowded));
         let removed = oldest.and_then(|oldest| self.0.remove(oldest));

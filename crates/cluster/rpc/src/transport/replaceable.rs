@@ -63,8 +63,9 @@ impl Services {
 async fn unavailable(request: http::HeaderMap) -> http::Response<Body> {
     // Encoded so that the client knows that the call had no effect.
     let starting = status(&StoreError::unavailable("the process is starting"));
-    match reads_details(&request) {
-        true => starting.into_http(),
-        false => without_details(starting).into_http(),
+    if reads_details(&request) {
+        starting.into_http()
+    } else {
+        without_details(starting).into_http()
     }
 }

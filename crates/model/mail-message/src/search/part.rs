@@ -44,9 +44,10 @@ impl PartReader {
             part.kind() == PartKind::Leaf && (part.is_of_type("text") || part.is_of_type("message"));
         let is_html = matches!(part.media_type(), (b"text", b"html"));
         has_text.then(|| Self {
-            decoder: match is_html {
-                true => TextDecoder::for_html(part.encoding(), part.charset()),
-                false => TextDecoder::new(part.encoding(), part.charset()),
+            decoder: if is_html {
+                TextDecoder::for_html(part.encoding(), part.charset())
+            } else {
+                TextDecoder::new(part.encoding(), part.charset())
             },
             markup: is_html.then(MarkupFilter::default),
             source: String::new(),

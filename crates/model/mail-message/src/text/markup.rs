@@ -238,9 +238,10 @@ impl MarkupFilter {
         let (name, attributes) = tag.split_at(name_len.unwrap_or(tag.len()));
         let has_content = !is_end && !attributes.ends_with('/');
         let kind = Kind::of(name);
-        match is_end {
-            true => self.elements.close(name, kind),
-            false => self.elements.close_implied(kind),
+        if is_end {
+            self.elements.close(name, kind);
+        } else {
+            self.elements.close_implied(kind);
         }
         if kind.separates_words() && !self.elements.is_skipping() {
             out.push(if self.scope == Scope::Layout {

@@ -55,9 +55,10 @@ impl ByteOrder {
             };
             sample.as_chunks().0.iter().map(weight).sum()
         };
-        match score(Self::Little) > score(Self::Big) {
-            true => Self::Little,
-            false => Self::Big,
+        if score(Self::Little) > score(Self::Big) {
+            Self::Little
+        } else {
+            Self::Big
         }
     }
 }

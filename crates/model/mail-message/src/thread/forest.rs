@@ -94,9 +94,10 @@ impl Forest {
         let top = self.node(above).up;
         if !self.is_top(above) {
             let top = self.node_mut(top);
-            match top.left == above {
-                true => top.left = node,
-                false => top.right = node,
+            if top.left == above {
+                top.left = node;
+            } else {
+                top.right = node;
             }
         }
         let between = if self.node(above).left == node {

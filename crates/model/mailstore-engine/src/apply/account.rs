@@ -267,9 +267,10 @@ fn set_domain_policy(work: &mut Workspace<'_>, policy: DomainPolicy) {
 fn set_state(profile: &mut Profile, is_suspended: bool) {
     let is_domain_suspended = profile.domain_policy.is_suspended;
     profile.suspended = is_suspended && is_domain_suspended;
-    profile.state = match is_suspended || is_domain_suspended {
-        true => AccountState::Suspended,
-        false => AccountState::Active,
+    profile.state = if is_suspended || is_domain_suspended {
+        AccountState::Suspended
+    } else {
+        AccountState::Active
     };
 }
 
@@ -322,9 +323,10 @@ fn purge(work: &mut Workspace<'_>) -> Result<(), Abort> {
     }
     match work.profile.state {
         AccountState::Removed { purge_after } if purge_after <= work.counters.log_time => {
-            match offload::retire_all(work)? {
-                true => keep_only_packs(work),
-                false => work.purge(),
+            if offload::retire_all(work)? {
+                keep_only_packs(work);
+            } else {
+                work.purge();
             }
             Ok(())
         }

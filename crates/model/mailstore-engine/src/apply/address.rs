@@ -83,8 +83,9 @@ fn activate(
     state: AddressState,
 ) -> Result<Option<AddressRecord>, Rejection> {
     let record = record.ok_or(Rejection::NoSuchAddress)?;
-    match record.account == account {
-        true => Ok(Some(AddressRecord { state, ..record })),
-        false => Err(Rejection::AddressTaken),
+    if record.account == account {
+        Ok(Some(AddressRecord { state, ..record }))
+    } else {
+        Err(Rejection::AddressTaken)
     }
 }

@@ -109,9 +109,10 @@ fn check_guest(
 
 /// Records the new total size of annotations. A reduction is never rejected.
 fn set_total_bytes(work: &mut Workspace<'_>, bytes: u64, is_guest: bool) -> Result<(), Rejection> {
-    let bytes_max = match work.origin.is_some() && !is_guest {
-        true => OWNER_ANNOTATIONS_BYTES_MAX,
-        false => ANNOTATIONS_BYTES_MAX,
+    let bytes_max = if work.origin.is_some() && !is_guest {
+        OWNER_ANNOTATIONS_BYTES_MAX
+    } else {
+        ANNOTATIONS_BYTES_MAX
     };
     let total_bytes = &mut work.counters.annotation_bytes;
     if bytes > bytes_max.max(*total_bytes) {

@@ -43,9 +43,10 @@ pub(super) fn copy(
 
 /// Rejects a copy that found fewer messages than it names.
 pub(super) fn check_all_exist(work: &Workspace<'_>, uids: &UidSet, found: usize) -> Result<(), Rejection> {
-    match work.has_policy && (found as u64) < uids.len() {
-        true => Err(Rejection::NoSuchMessage),
-        false => Ok(()),
+    if work.has_policy && (found as u64) < uids.len() {
+        Err(Rejection::NoSuchMessage)
+    } else {
+        Ok(())
     }
 }
 
@@ -122,9 +123,10 @@ fn incoming(
     states: &[MessageState],
     target: MailboxId,
 ) -> Result<Vec<Incoming>, Abort> {
-    let flags = match work.mailbox(source)?.mailbox.is_saved_search() {
-        true => virtual_mailbox::flags_in(work, source, states, target)?,
-        false => flags_in(work, source, states, target)?,
+    let flags = if work.mailbox(source)?.mailbox.is_saved_search() {
+        virtual_mailbox::flags_in(work, source, states, target)?
+    } else {
+        flags_in(work, source, states, target)?
     };
     let records = work.records(source, states)?;
     let incoming = records.iter().zip(flags);

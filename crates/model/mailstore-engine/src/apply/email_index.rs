@@ -80,9 +80,10 @@ fn change_emails(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(), T
         for id in update.removed.iter().filter(|id| id.0[0] == first) {
             emails.remove(id);
         }
-        match emails.is_empty() {
-            true => work.delete(key),
-            false => work.put(key, rows::encode_emails(emails.into_values())),
+        if emails.is_empty() {
+            work.delete(key);
+        } else {
+            work.put(key, rows::encode_emails(emails.into_values()));
         }
     }
     Ok(())

@@ -113,9 +113,10 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
     let found = locate::copies(steps.rows(), command, destroy.iter())?;
-    let mailboxes = match keeps_drafts {
-        true => read::mailboxes(steps.rows())?,
-        false => Vec::new(),
+    let mailboxes = if keeps_drafts {
+        read::mailboxes(steps.rows())?
+    } else {
+        Vec::new()
     };
     let of_drafts = mailboxes
         .iter()

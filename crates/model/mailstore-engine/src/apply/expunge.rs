@@ -56,9 +56,10 @@ pub(super) fn expire(work: &mut Workspace<'_>, expire: &Expire) -> Result<Reply,
 
 /// Removes a possibly empty set of existing messages from the account.
 pub(super) fn expunge_uids(work: &mut Workspace<'_>, id: MailboxId, gone: UidSet) -> Result<Reply, Abort> {
-    let modseq = match gone.is_empty() {
-        true => work.mailbox(id)?.mailbox.highest_modseq,
-        false => remove_messages(work, id, &gone)?,
+    let modseq = if gone.is_empty() {
+        work.mailbox(id)?.mailbox.highest_modseq
+    } else {
+        remove_messages(work, id, &gone)?
     };
     Ok(Reply::Expunged(Expunged { uids: gone, modseq }))
 }

@@ -20,12 +20,13 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Resu
     }
     let mut forwarding = read::forwarding(work.stored())?;
     change(&mut forwarding, &mut work.profile.marks, command)?;
-    match forwarding == Forwarding::default() {
-        true => work.delete(key::FORWARDING.to_vec()),
-        false => work.put(
+    if forwarding == Forwarding::default() {
+        work.delete(key::FORWARDING.to_vec());
+    } else {
+        work.put(
             key::FORWARDING.to_vec(),
             row::write(&proto::Forwarding::from(&forwarding)),
-        ),
+        );
     }
     Ok(())
 }
@@ -156,8 +157,9 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
             | BorderCommand::EndRetention,
         ) => false,
     };
-    match is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
-        true => Err(ForwardingError::IsTeam.into()),
-        false => Ok(()),
+    if is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
+        Err(ForwardingError::IsTeam.into())
+    } else {
+        Ok(())
     }
 }

@@ -99,9 +99,10 @@ pub(super) fn store_tallies(work: &mut Workspace<'_>, entry: &Entry) -> Result<(
         };
         let Tallies { items, dropped } =
             read::tallies(work.stored(), newer, horizon(work, policy, retention), eviction)?;
-        match items.is_empty() {
-            true => work.delete(key::TALLIES.to_vec()),
-            false => work.put(key::TALLIES.to_vec(), row::write(&TalliesRow { items, dropped })),
+        if items.is_empty() {
+            work.delete(key::TALLIES.to_vec());
+        } else {
+            work.put(key::TALLIES.to_vec(), row::write(&TalliesRow { items, dropped }));
         }
     }
     Ok(())

@@ -149,9 +149,10 @@ fn raise_modseq(
         return Ok(());
     }
     let is_import_only = is_import_only(row);
-    let modseq = match is_import_only && row.mailbox.highest_modseq <= source {
-        true => source,
-        false => work.next_modseq()?,
+    let modseq = if is_import_only && row.mailbox.highest_modseq <= source {
+        source
+    } else {
+        work.next_modseq()?
     };
     let mut states = work.select_to_change(id, &UidSet::range(Uid::MIN, Uid::MAX))?;
     states.retain(|state| state.modseq <= source);

@@ -72,9 +72,10 @@ pub(super) fn translated_lossy(
 }
 
 fn require_all(work: &Workspace<'_>, (bits, dropped): (FlagBits, u32)) -> Result<FlagBits, Abort> {
-    match dropped == 0 || work.drops_keywords {
-        true => Ok(bits),
-        false => Err(Rejection::TooManyKeywords.into()),
+    if dropped == 0 || work.drops_keywords {
+        Ok(bits)
+    } else {
+        Err(Rejection::TooManyKeywords.into())
     }
 }
 

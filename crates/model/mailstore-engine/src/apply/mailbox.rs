@@ -135,10 +135,11 @@ pub(super) fn delete(work: &mut Workspace<'_>, name: &MailboxName) -> Result<Rep
     }
     let mailbox = work.mailbox(id)?.mailbox.clone();
     let uses = mailbox.special_use;
-    let (messages, bytes) = match mailbox.is_virtual {
+    let (messages, bytes) = if mailbox.is_virtual {
         // They are counted in their source mailboxes.
-        true => (0, 0),
-        false => (mailbox.messages, mailbox.size_bytes),
+        (0, 0)
+    } else {
+        (mailbox.messages, mailbox.size_bytes)
     };
     work.next_modseq()?;
     work.discharge(u64::from(messages), bytes)?;
@@ -320,9 +321,10 @@ pub(super) fn subscribe(
     if row.subscribed == subscribed {
         return Ok(false);
     }
-    let count_max = match work.has_policy && row.mailbox.is_some() {
-        true => SUBSCRIPTIONS_WITH_STALE_MAX,
-        false => SUBSCRIPTIONS_MAX,
+    let count_max = if work.has_policy && row.mailbox.is_some() {
+        SUBSCRIPTIONS_WITH_STALE_MAX
+    } else {
+        SUBSCRIPTIONS_MAX
     };
     let count = &mut work.counters.subscriptions;
     if subscribed && *count >= count_max {

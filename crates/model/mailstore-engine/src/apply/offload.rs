@@ -68,9 +68,10 @@ fn commit(work: &mut Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
     for id in &commit.replaces {
         set_state(work, *id, &PackState::Retired);
     }
-    let state = match commit.contents.bodies.is_empty() {
-        true => PackState::Retired,
-        false => PackState::Live(commit.contents.clone()),
+    let state = if commit.contents.bodies.is_empty() {
+        PackState::Retired
+    } else {
+        PackState::Live(commit.contents.clone())
     };
     set_state(work, commit.id, &state);
     Ok(())
@@ -131,10 +132,7 @@ fn check_nothing_is_lost(work: &Workspace<'_>, commit: &PackCommit) -> Result<()
         let name = BodyName::of(blob);
         is_safe &= !dropped.contains(&name) || kept.contains(&name);
     })?;
-    match is_safe {
-        true => Ok(()),
-        false => Err(REFUSED.into()),
-    }
+    if is_safe { Ok(()) } else { Err(REFUSED.into()) }
 }
 
 /// Retires all packs of an account that is being purged. Returns whether it has any: their rows must outlive their objects.

@@ -91,9 +91,10 @@ pub(super) fn discard(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<(
         SubmissionStage::Lost,
         "lost with a data centre",
     )?;
-    match work.has_remedies {
-        true => remember(work, discarded_outgoing_key(outgoing.number)),
-        false => Ok(()),
+    if work.has_remedies {
+        remember(work, discarded_outgoing_key(outgoing.number))
+    } else {
+        Ok(())
     }
 }
 

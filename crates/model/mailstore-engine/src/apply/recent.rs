@@ -27,9 +27,10 @@ pub(super) fn claim(work: &mut Workspace<'_>, id: MailboxId, below: Option<Uid>)
 /// Restricts `\Recent` to messages above this UID, because imported mail is not new.
 pub(super) fn skip_through(work: &mut Workspace<'_>, id: MailboxId, last: Uid) -> Result<(), Abort> {
     let first = work.mailbox(id)?.mailbox.first_recent_uid;
-    match first.is_some_and(|first| first <= last) {
-        true => begin_at(work, id, last.next()),
-        false => Ok(()),
+    if first.is_some_and(|first| first <= last) {
+        begin_at(work, id, last.next())
+    } else {
+        Ok(())
     }
 }
 

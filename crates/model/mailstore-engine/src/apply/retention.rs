@@ -27,9 +27,10 @@ pub(super) fn follow_clock(work: &mut Workspace<'_>, entry: &Entry) {
 
 /// Returns the time by which rows expire.
 pub(super) fn expiry_time(work: &Workspace<'_>) -> Timestamp {
-    match work.is_clock_doubted {
-        true => Timestamp(0),
-        false => work.counters.log_time,
+    if work.is_clock_doubted {
+        Timestamp(0)
+    } else {
+        work.counters.log_time
     }
 }
 

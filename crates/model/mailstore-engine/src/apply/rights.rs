@@ -46,9 +46,10 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
         to: change.to.clone(),
         ..before
     };
-    let changed = match change.denied {
-        true => &mut grant.denied,
-        false => &mut grant.rights,
+    let changed = if change.denied {
+        &mut grant.denied
+    } else {
+        &mut grant.rights
     };
     *changed = changed.without(change.removed).with(change.added);
     let (shared, shares) = (before.rights != Rights::NONE, grant.rights != Rights::NONE);
@@ -100,9 +101,10 @@ fn put(
     (before, grants): (usize, &[Grant]),
 ) -> Result<(), Rejection> {
     update_count(work, before, grants.len())?;
-    match grants.is_empty() {
-        true => work.delete(key::grants(mailbox)),
-        false => work.put(key::grants(mailbox), encode_grants(grants)),
+    if grants.is_empty() {
+        work.delete(key::grants(mailbox));
+    } else {
+        work.put(key::grants(mailbox), encode_grants(grants));
     }
     Ok(())
 }
@@ -291,16 +293,17 @@ pub(super) fn acknowledged(
         return Ok(Reply::Done);
     }
     work.counters.sharing_notices = work.counters.sharing_notices.saturating_sub(1);
-    match row.shares {
-        true => work.put(
+    if row.shares {
+        work.put(
             key,
             SharingRow {
                 acknowledged: true,
                 ..row
             }
             .encode(),
-        ),
-        false => work.delete(key),
+        );
+    } else {
+        work.delete(key);
     }
     Ok(Reply::Done)
 }
@@ -387,9 +390,10 @@ pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) ->
         (false, Some(_)) => *sharers = sharers.saturating_sub(1),
         (true, Some(_)) | (false, None) => {}
     }
-    match notice.shares {
-        true => work.put(key, encode_sharer(notice.number)),
-        false => work.delete(key),
+    if notice.shares {
+        work.put(key, encode_sharer(notice.number));
+    } else {
+        work.delete(key);
     }
     work.notify(WorkEvent::Tree);
     Ok(Reply::Done)

@@ -160,9 +160,10 @@ fn is_atomic(new: &NewTransfer) -> bool {
 }
 
 fn copy_messages_max(work: &Workspace<'_>) -> usize {
-    match work.has_wide_limits {
-        true => TRANSFER_COPY_MESSAGES_MAX,
-        false => EARLIER_TRANSFER_COPY_MESSAGES_MAX,
+    if work.has_wide_limits {
+        TRANSFER_COPY_MESSAGES_MAX
+    } else {
+        EARLIER_TRANSFER_COPY_MESSAGES_MAX
     }
 }
 
@@ -180,9 +181,10 @@ fn build_payload(work: &mut Workspace<'_>, new: &NewTransfer) -> Result<(Transfe
         TransferKind::Copy => existing(work, new)?,
         TransferKind::Move => new.uids.difference(&leaving(work, new.mailbox)?),
     };
-    let (messages_max, mut capacity) = match is_atomic(new) {
-        true => (copy_messages_max(work), u64::MAX),
-        false => (TRANSFER_MESSAGES_MAX, TRANSFER_BYTES_MAX),
+    let (messages_max, mut capacity) = if is_atomic(new) {
+        (copy_messages_max(work), u64::MAX)
+    } else {
+        (TRANSFER_MESSAGES_MAX, TRANSFER_BYTES_MAX)
     };
     let states = work.select_first(new.mailbox, &staying, messages_max + 1)?;
     let mut messages = Vec::new();

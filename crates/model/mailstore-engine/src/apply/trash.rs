@@ -60,9 +60,10 @@ impl Resource {
         let overdraft = self.overdraft.saturating_add(excess);
         // One copy of everything is enough to delete everything, so a small account gets no more.
         let overdraft_max = allowance.min(self.used.saturating_sub(self.overdraft));
-        match excess > 0 && overdraft > overdraft_max {
-            true => Err(Rejection::OverQuota),
-            false => Ok(Self { used, overdraft }),
+        if excess > 0 && overdraft > overdraft_max {
+            Err(Rejection::OverQuota)
+        } else {
+            Ok(Self { used, overdraft })
         }
     }
 }

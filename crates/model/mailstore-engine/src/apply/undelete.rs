@@ -70,9 +70,10 @@ fn expunge_and_retain(
     self_service: &SelfServicePolicy,
 ) -> Result<Reply, Abort> {
     if id == DELETED_MAILBOX {
-        return match self_service.purge {
-            true => expunge::expunge(work, id, uids),
-            false => Err(Rejection::VirtualMailbox.into()),
+        return if self_service.purge {
+            expunge::expunge(work, id, uids)
+        } else {
+            Err(Rejection::VirtualMailbox.into())
         };
     }
     let gone = expunge::marked(work, id, uids)?;
@@ -432,12 +433,13 @@ fn purge(work: &mut Workspace<'_>) -> Result<Reply, Abort> {
     work.counters.expunged_records = 0;
     work.counters.expunged_oldest = None;
     let states = work.select(DELETED_MAILBOX, &UidSet::range(Uid::MIN, Uid::MAX))?;
-    match states.is_empty() {
-        true => Ok(Reply::Done),
-        false => expunge::expunge_uids(
+    if states.is_empty() {
+        Ok(Reply::Done)
+    } else {
+        expunge::expunge_uids(
             work,
             DELETED_MAILBOX,
             states.iter().map(|state| state.uid).collect(),
-        ),
+        )
     }
 }

@@ -94,9 +94,10 @@ fn count(work: &Workspace<'_>) -> Result<usize, TableError> {
 
 /// Rejects a virtual mailbox, including that of deleted messages, as the target of new messages or of sharing.
 pub(super) fn check_real(work: &mut Workspace<'_>, id: MailboxId) -> Result<(), Abort> {
-    match work.mailbox(id)?.mailbox.is_virtual {
-        true => Err(Rejection::VirtualMailbox.into()),
-        false => Ok(()),
+    if work.mailbox(id)?.mailbox.is_virtual {
+        Err(Rejection::VirtualMailbox.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -277,10 +278,11 @@ pub(super) fn apply_refresh(work: &mut Workspace<'_>, result: &RefreshResult) ->
         let modseq = work.next_modseq()?;
         show(work, links, delta, modseq)?;
     }
-    row.refreshed_at = match is_newest {
+    row.refreshed_at = if is_newest {
         // This entry's own changes need no evaluation.
-        true => work.counters.modseq,
-        false => result.until,
+        work.counters.modseq
+    } else {
+        result.until
     };
     if result.kind == RefreshKind::Opening {
         row.pruned_at = row.refreshed_at;

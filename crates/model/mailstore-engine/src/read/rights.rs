@@ -153,9 +153,10 @@ fn named_mailbox(
         return Ok(None);
     };
     let mut grants = grants(rows, &key::grants(mailbox.id))?;
-    let rights = match owner.id == user.account {
-        true => Rights::ALL,
-        false => effective(owner, &grants, user),
+    let rights = if owner.id == user.account {
+        Rights::ALL
+    } else {
+        effective(owner, &grants, user)
     };
     if !rights.contains(Rights::ADMINISTER) {
         grants.clear();

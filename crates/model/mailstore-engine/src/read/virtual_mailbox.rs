@@ -60,16 +60,14 @@ pub fn refresh_plan(
     if counters.modseq <= since && !is_first && !is_full_refresh {
         return Ok(None);
     }
-    let compared = match is_full_refresh {
-        true => ModSeq::ZERO,
-        false => since,
-    };
+    let compared = if is_full_refresh { ModSeq::ZERO } else { since };
     let tree = mailbox_tree(rows)?;
     let (mut source_changes, mut sources) = (Vec::new(), BTreeSet::new());
     for source in row.search.sources(&tree) {
-        let since = match row.sources.contains(&source.id) {
-            true => compared,
-            false => ModSeq::ZERO,
+        let since = if row.sources.contains(&source.id) {
+            compared
+        } else {
+            ModSeq::ZERO
         };
         if source.highest_modseq > since {
             source_changes.extend(source_changes_of(rows, (id, source.id), since, held_after)?);

@@ -95,9 +95,10 @@ pub(super) fn unpack(mut packed: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
 fn section<'a>(packed: &mut &'a [u8], bytes_max: usize) -> Option<Cow<'a, [u8]>> {
     let (is_compressed, length) = (packed.try_get_u8().ok()? == 1, packed.try_get_u32_le().ok()?);
     let bytes = packed.split_off(..usize::try_from(length).ok()?)?;
-    match is_compressed {
-        true => zstd::decompress(bytes, bytes_max).map(Cow::Owned),
-        false => Some(Cow::Borrowed(bytes)),
+    if is_compressed {
+        zstd::decompress(bytes, bytes_max).map(Cow::Owned)
+    } else {
+        Some(Cow::Borrowed(bytes))
     }
 }
 

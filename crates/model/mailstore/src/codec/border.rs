@@ -21,10 +21,13 @@ impl From<&BorderCommand> for proto::BorderCommand {
             BorderCommand::SetPassword {
                 credentials,
                 is_temporary,
-            } => match is_temporary {
-                true => Kind::SetTemporaryPassword(credentials.0.clone()),
-                false => Kind::SetPassword(credentials.0.clone()),
-            },
+            } => {
+                if *is_temporary {
+                    Kind::SetTemporaryPassword(credentials.0.clone())
+                } else {
+                    Kind::SetPassword(credentials.0.clone())
+                }
+            }
             BorderCommand::ReleaseDomain(domain) => Kind::ReleaseDomain(bytes_of(&domain.0)),
             BorderCommand::BeginRename { from, to } => Kind::BeginRename(proto::RenameBegin {
                 from: from.to_string(),

@@ -196,9 +196,10 @@ impl TryFrom<proto::Delivered> for DeliveryOutcome {
     fn try_from(delivered: proto::Delivered) -> Result<Self, DecodeError> {
         use proto::delivered::Kind;
         if let Some(reason) = delivered.unwanted {
-            return Ok(match delivered.is_loop.unwrap_or(reason == Self::LOOP_TEXT) {
-                true => Self::Loop,
-                false => Self::RejectedByScript(reason),
+            return Ok(if delivered.is_loop.unwrap_or(reason == Self::LOOP_TEXT) {
+                Self::Loop
+            } else {
+                Self::RejectedByScript(reason)
             });
         }
         Ok(match delivered.kind.ok_or(DecodeError::Unknown("delivery"))? {

@@ -43,9 +43,12 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
         let names = names.map(|bound| Ok((name(&bound.name)?, special_use(bound.special_use)?)));
         Ok(Self {
             special_names: names.collect::<Result<_, DecodeError>>()?,
-            origin: policy.is_from_user.map(|is_from_user| match is_from_user {
-                true => Origin::User,
-                false => Origin::System,
+            origin: policy.is_from_user.map(|is_from_user| {
+                if is_from_user {
+                    Origin::User
+                } else {
+                    Origin::System
+                }
             }),
             has_wide_limits: policy.has_wide_limits,
             records_release: policy.records_release,
@@ -55,9 +58,12 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             lineages: each(policy.lineages)?,
             history: policy.history_seconds.map(std::time::Duration::from_secs),
             attribution: policy.attribution.map(Box::new),
-            clock: policy.is_clock_doubted.map(|is_doubted| match is_doubted {
-                true => ClockTrust::Doubted,
-                false => ClockTrust::Trusted,
+            clock: policy.is_clock_doubted.map(|is_doubted| {
+                if is_doubted {
+                    ClockTrust::Doubted
+                } else {
+                    ClockTrust::Trusted
+                }
             }),
             guard: Guard {
                 modseq: policy.expected_modseq.map(ModSeq),

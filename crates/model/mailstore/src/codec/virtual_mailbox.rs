@@ -94,9 +94,10 @@ impl TryFrom<proto::Gathered> for RefreshResult {
             mailbox: MailboxId(refresh_result.mailbox),
             last: ModSeq(refresh_result.last),
             until: ModSeq(refresh_result.until),
-            kind: match refresh_result.opening {
-                true => RefreshKind::Opening,
-                false => RefreshKind::Polling,
+            kind: if refresh_result.opening {
+                RefreshKind::Opening
+            } else {
+                RefreshKind::Polling
             },
             sources: refresh_result.sources.into_iter().map(MailboxId).collect(),
             found: each(refresh_result.found)?,

@@ -81,8 +81,9 @@ pub fn has_nul(content: &[u8]) -> bool {
 
 /// Appends content for a client that cannot receive NUL (RFC 9051 §4.3.1). Sending 0x80 instead keeps sizes and offsets.
 pub fn extend_without_nul(out: &mut Vec<u8>, content: &[u8]) {
-    match has_nul(content) {
-        true => out.extend(content.iter().map(|&byte| if byte == 0 { 0x80 } else { byte })),
-        false => out.extend_from_slice(content),
+    if has_nul(content) {
+        out.extend(content.iter().map(|&byte| if byte == 0 { 0x80 } else { byte }));
+    } else {
+        out.extend_from_slice(content);
     }
 }

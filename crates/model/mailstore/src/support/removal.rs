@@ -66,9 +66,10 @@ impl RemoveMail {
 /// What is expected.
 pub fn check_removal_id(id: &str) -> Result<(), &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    match (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
-        true => Ok(()),
-        false => Err("the ID of a removal must have 1 to 64 letters, digits and .-_"),
+    if (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
+        Ok(())
+    } else {
+        Err("the ID of a removal must have 1 to 64 letters, digits and .-_")
     }
 }
 

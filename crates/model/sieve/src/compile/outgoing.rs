@@ -72,12 +72,13 @@ impl Compiler<'_> {
     pub(super) fn senders(&mut self, arguments: &Arguments<'_>) -> Result<Option<Text>, Diagnostic> {
         let from = arguments.text("from", self)?;
         let constant = from.as_ref().and_then(|from| from.constant());
-        match constant.is_some_and(|from| address::mailbox_list(from).is_none()) {
-            true => Err(Diagnostic::new(
+        if constant.is_some_and(|from| address::mailbox_list(from).is_none()) {
+            Err(Diagnostic::new(
                 arguments.offset_of("from"),
                 "\":from\" expects valid email addresses.",
-            )),
-            false => Ok(from),
+            ))
+        } else {
+            Ok(from)
         }
     }
 

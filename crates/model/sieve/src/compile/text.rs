@@ -140,9 +140,10 @@ const VARIABLES_MAX: usize = 1024;
 impl Variables {
     fn find(&mut self, name: &str, at: usize) -> Result<Variable, Diagnostic> {
         let index = self.index(name, at)?;
-        match self.names.get(index).is_some_and(|known| known.is_global) {
-            true => Ok(Variable::Global(name.into())),
-            false => Ok(Variable::Local(index)),
+        if self.names.get(index).is_some_and(|known| known.is_global) {
+            Ok(Variable::Global(name.into()))
+        } else {
+            Ok(Variable::Local(index))
         }
     }
 

@@ -51,9 +51,10 @@ impl Enclosure<'_> {
         let mut out = Vec::with_capacity(message.len() + self.text.len() + 1024);
         for kept in mail.fields() {
             let is_named = |name: &str| mail.is_named(kept, name.as_bytes());
-            let is_copied = match is_named("subject") {
-                true => self.subject.is_none(),
-                false => self.headers.iter().any(|name| is_named(name)),
+            let is_copied = if is_named("subject") {
+                self.subject.is_none()
+            } else {
+                self.headers.iter().any(|name| is_named(name))
             };
             if is_copied && !describes_body(mail, kept) {
                 push_raw(mail, kept, &mut out);
@@ -89,9 +90,10 @@ impl Enclosure<'_> {
     fn end(&self, message: &[u8], out: &mut Vec<u8>) {
         let boundary = boundary(message, self.text.as_bytes());
         // message/rfc822 must not be transfer-encoded (RFC 2046 §5.2.1).
-        let encoding = match message.is_ascii() {
-            true => "",
-            false => "Content-Transfer-Encoding: 8bit\r\n",
+        let encoding = if message.is_ascii() {
+            ""
+        } else {
+            "Content-Transfer-Encoding: 8bit\r\n"
         };
         let kind = format!("Content-Type: multipart/mixed; boundary=\"{boundary}\"\r\n");
         out.extend_from_slice(

@@ -116,9 +116,10 @@ pub(crate) fn address_field(name: &str, address_field: &[NamedAddress]) -> Vec<u
             None => {}
         }
         let comma = if at + 1 < address_field.len() { "," } else { "" };
-        words.push(match words.is_empty() {
-            true => format!("{}{comma}", person.address),
-            false => format!("<{}>{comma}", person.address),
+        words.push(if words.is_empty() {
+            format!("{}{comma}", person.address)
+        } else {
+            format!("<{}>{comma}", person.address)
         });
         for word in words {
             fold_before(word.len(), &mut out, &mut line_len);

@@ -103,9 +103,10 @@ impl Mailto {
 pub(crate) fn encoded(bytes: &[u8], kept: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
     for byte in bytes {
-        match byte.is_ascii_alphanumeric() || kept.contains(byte) {
-            true => out.push(char::from(*byte)),
-            false => out.push_str(&format!("%{byte:02X}")),
+        if byte.is_ascii_alphanumeric() || kept.contains(byte) {
+            out.push(char::from(*byte));
+        } else {
+            out.push_str(&format!("%{byte:02X}"));
         }
     }
     out
@@ -161,9 +162,10 @@ impl Notification<'_> {
             .or(self.mailto.subject.as_deref())
             .or(mail.first("subject"));
         let mut out = Vec::new();
-        let owner = match self.owner.is_ascii() {
-            true => format!("owner-email=\"{}\"", self.owner.replace(['\\', '"'], "")),
-            false => format!("owner-token={}", token(&[self.owner.as_bytes()])),
+        let owner = if self.owner.is_ascii() {
+            format!("owner-email=\"{}\"", self.owner.replace(['\\', '"'], ""))
+        } else {
+            format!("owner-token={}", token(&[self.owner.as_bytes()]))
         };
         out.extend(field("Auto-Submitted", &format!("auto-notified; {owner}")));
         out.extend(address_field(

@@ -79,9 +79,10 @@ impl<'s> PartView<'s> {
     }
 
     fn decoded(&self, bytes_max: usize) -> String {
-        let mut decoder = match self.is_html() {
-            true => TextDecoder::for_html(self.entity.encoding, self.charset()),
-            false => TextDecoder::new(self.entity.encoding, self.charset()),
+        let mut decoder = if self.is_html() {
+            TextDecoder::for_html(self.entity.encoding, self.charset())
+        } else {
+            TextDecoder::new(self.entity.encoding, self.charset())
         };
         let mut text = String::new();
         for piece in self.body().chunks(PIECE_BYTES) {

@@ -186,9 +186,10 @@ impl FieldIndex {
     /// Returns the 0-based index among `count` items.
     pub fn among(self, count: usize) -> Option<usize> {
         let number = usize::try_from(self.number).ok()?;
-        match self.from_last {
-            false => number.checked_sub(1).filter(|at| *at < count),
-            true => count.checked_sub(number).filter(|at| *at < count),
+        if self.from_last {
+            count.checked_sub(number).filter(|at| *at < count)
+        } else {
+            number.checked_sub(1).filter(|at| *at < count)
         }
     }
 }

@@ -102,9 +102,10 @@ impl Run<'_, '_> {
                 }
             }
             if let Some(current) = self.loops.last_mut() {
-                current.part = match std::mem::take(&mut current.is_replaced) {
-                    true => self.mail.next_part(current.part),
-                    false => current.part + 1,
+                current.part = if std::mem::take(&mut current.is_replaced) {
+                    self.mail.next_part(current.part)
+                } else {
+                    current.part + 1
                 };
             }
         };
@@ -256,8 +257,9 @@ fn check_dsn(notify: Option<&str>, ret: Option<&str>) -> Result<(), Halt> {
                 .into(),
         );
     }
-    match ret.is_none_or(|ret| ret.eq_ignore_ascii_case("FULL") || ret.eq_ignore_ascii_case("HDRS")) {
-        true => Ok(()),
-        false => Err("\":ret\" must be \"FULL\" or \"HDRS\".".into()),
+    if ret.is_none_or(|ret| ret.eq_ignore_ascii_case("FULL") || ret.eq_ignore_ascii_case("HDRS")) {
+        Ok(())
+    } else {
+        Err("\":ret\" must be \"FULL\" or \"HDRS\".".into())
     }
 }

@@ -25,9 +25,10 @@ impl Run<'_, '_> {
 
     fn field_name(&self, name: &Text) -> Result<String, Halt> {
         let name = self.text(name)?;
-        match is_field_name(name.as_bytes()) {
-            true => Ok(name),
-            false => Err(format!("\"{name}\" is not a valid header name.").into()),
+        if is_field_name(name.as_bytes()) {
+            Ok(name)
+        } else {
+            Err(format!("\"{name}\" is not a valid header name.").into())
         }
     }
 
@@ -97,9 +98,10 @@ impl Run<'_, '_> {
     pub(super) fn replace(&mut self, replace: &Replace) -> Result<(), Halt> {
         self.budget.edit()?;
         let text = self.value(&replace.text)?;
-        let body = match replace.mime {
-            true => Body::of_entity(&text),
-            false => Body::of_text(&String::from_utf8_lossy(&text)),
+        let body = if replace.mime {
+            Body::of_entity(&text)
+        } else {
+            Body::of_text(&String::from_utf8_lossy(&text))
         };
         let part = self.part();
         if let Some(current) = self.loops.last_mut() {

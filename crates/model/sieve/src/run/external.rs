@@ -185,13 +185,13 @@ impl Run<'_, '_> {
                 local: local.to_owned(),
                 domain: domain.to_owned(),
             };
-            match address.local.is_empty() {
-                true => vec![String::new()],
-                false => self
-                    .address_part(&address, part)
+            if address.local.is_empty() {
+                vec![String::new()]
+            } else {
+                self.address_part(&address, part)
                     .map(Into::into)
                     .into_iter()
-                    .collect(),
+                    .collect()
             }
         };
         let parameters = &envelope.parameters;

@@ -20,9 +20,10 @@ impl Run<'_, '_> {
         }
         self.budget.include()?;
         let Some(script) = self.context.script(include.location, &include.name)? else {
-            return match include.optional {
-                true => Ok(Flow::Next),
-                false => Err(format!("The included script \"{}\" does not exist.", include.name).into()),
+            return if include.optional {
+                Ok(Flow::Next)
+            } else {
+                Err(format!("The included script \"{}\" does not exist.", include.name).into())
             };
         };
         self.included.insert(key.clone());

@@ -127,9 +127,10 @@ impl Run<'_, '_> {
     pub(super) fn list(&mut self, name: &str) -> Result<String, Halt> {
         let list = full_list_name(name);
         self.budget.step(10)?;
-        match self.context.has_list(&list)? {
-            true => Ok(list),
-            false => Err(format!("Unknown list \"{name}\".").into()),
+        if self.context.has_list(&list)? {
+            Ok(list)
+        } else {
+            Err(format!("Unknown list \"{name}\".").into())
         }
     }
 }

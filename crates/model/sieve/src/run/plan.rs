@@ -96,9 +96,10 @@ impl Plan {
             .iter()
             .filter(|action| matches!(action, Action::Store(_)))
             .count();
-        match count > options.stores_max {
-            true => Err("The message is stored in too many mailboxes.".into()),
-            false => Ok(()),
+        if count > options.stores_max {
+            Err("The message is stored in too many mailboxes.".into())
+        } else {
+            Ok(())
         }
     }
 

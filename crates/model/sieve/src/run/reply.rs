@@ -91,9 +91,10 @@ impl Run<'_, '_> {
             address: &own,
             from: from.and_then(|from| self.permitted_authors(&from)),
             subject: self.some_text(vacation.subject.as_ref())?,
-            body: match vacation.mime {
-                true => Body::of_entity(&text),
-                false => Body::of_text(&String::from_utf8_lossy(&text)),
+            body: if vacation.mime {
+                Body::of_entity(&text)
+            } else {
+                Body::of_text(&String::from_utf8_lossy(&text))
             },
         };
         let message = reply.message(&self.mail);

@@ -157,15 +157,13 @@ impl Parser<'_> {
         while self.eat(b',')? {
             tests.push(self.node()?);
         }
-        match self.eat(b')')? {
-            true => Ok(tests),
-            false if self.token.what == TokenKind::End => {
-                Err(Diagnostic::new(open, "Unterminated test list: \")\" is missing."))
-            }
-            false => {
-                let found = self.token.what.described();
-                Err(self.diagnostic(format!("Expected a comma or \")\", found {found}.")))
-            }
+        if self.eat(b')')? {
+            Ok(tests)
+        } else if self.token.what == TokenKind::End {
+            Err(Diagnostic::new(open, "Unterminated test list: \")\" is missing."))
+        } else {
+            let found = self.token.what.described();
+            Err(self.diagnostic(format!("Expected a comma or \")\", found {found}.")))
         }
     }
 

@@ -131,9 +131,10 @@ impl TestContext {
     }
 
     fn up<T>(&self, answer: T) -> Result<T, Unavailable> {
-        match self.is_down {
-            true => Err(Unavailable("the mail store is down".to_owned())),
-            false => Ok(answer),
+        if self.is_down {
+            Err(Unavailable("the mail store is down".to_owned()))
+        } else {
+            Ok(answer)
         }
     }
 }

@@ -279,9 +279,10 @@ impl Pump {
             let Some(store) = any_live(&self.stores) else {
                 return;
             };
-            let refreshed = match batch.everything {
-                true => Ok(false),
-                false => self.refresh_mailboxes(&batch.mailboxes, &store).await,
+            let refreshed = if batch.everything {
+                Ok(false)
+            } else {
+                self.refresh_mailboxes(&batch.mailboxes, &store).await
             };
             let keep_going = match refreshed {
                 Ok(true) => true,
@@ -308,9 +309,10 @@ impl Pump {
 
     async fn view(&self, store: &Arc<AccountStore>) -> Result<AccountView, StoreError> {
         // Read before the tree, so that no annotation counts as known while its mailbox is missing from the tree.
-        let annotations = match self.scope.annotations {
-            true => Annotations::load(store).await?,
-            false => Annotations::default(),
+        let annotations = if self.scope.annotations {
+            Annotations::load(store).await?
+        } else {
+            Annotations::default()
         };
         if !self.scope.others {
             let names = Names::own(store.account(), store.mailbox_tree().await?);
@@ -352,13 +354,14 @@ impl Pump {
         let mut view = AccountView::clone(&known);
         for (account, mailbox) in newer {
             let entry = known.entry_of((account, mailbox.id));
-            let is_known = |entry: &TreeEntry| match account == store.account() {
-                true => {
+            let is_known = |entry: &TreeEntry| {
+                if account == store.account() {
                     let use_before = entry.mailbox.as_ref().map(|before| before.special_use);
                     entry.name == mailbox.name && use_before == Some(mailbox.special_use)
+                } else {
+                    // The name is prefixed with the owner's address.
+                    entry.name.as_str().ends_with(mailbox.name.as_str())
                 }
-                // The name is prefixed with the owner's address.
-                false => entry.name.as_str().ends_with(mailbox.name.as_str()),
             };
             if !entry.is_some_and(is_known) {
                 return Ok(false);

@@ -129,9 +129,10 @@ impl AccountView {
     /// users' mailboxes are not tracked.
     pub(crate) fn annotations(&self, mailbox: Option<&Mailbox>) -> Option<&Entries> {
         let account = mailbox.map(|mailbox| self.key(mailbox).0);
-        match account.is_none_or(|account| account == self.tree.names.owner) {
-            true => self.tree.annotations.of(mailbox.map(|mailbox| mailbox.id)),
-            false => None,
+        if account.is_none_or(|account| account == self.tree.names.owner) {
+            self.tree.annotations.of(mailbox.map(|mailbox| mailbox.id))
+        } else {
+            None
         }
     }
 

@@ -89,9 +89,10 @@ async fn change(
     // Users need no right to give up their own.
     let is_waiver =
         added == Rights::NONE && !location.store.is_own() && is_user(connection, identifier, user).await?;
-    let grants = match is_waiver {
-        true => Vec::new(),
-        false => administered(&location).await?.1,
+    let grants = if is_waiver {
+        Vec::new()
+    } else {
+        administered(&location).await?.1
     };
     let refusal_at = Instant::now() + REFUSAL_TIME;
     let (name, denied) = split_identifier(identifier);
@@ -99,13 +100,11 @@ async fn change(
         return refuse_grantee(refusal_at).await;
     };
     if to.account() == Some(location.store.account()) {
-        let taken = match denied {
-            true => added,
-            false => removed.without(added),
-        };
-        return Ok(match taken == Rights::NONE {
-            true => Completion::ok("The owner has all rights"),
-            false => Completion::no(ResponseCode::Cannot, "The owner of a mailbox keeps all rights"),
+        let taken = if denied { added } else { removed.without(added) };
+        return Ok(if taken == Rights::NONE {
+            Completion::ok("The owner has all rights")
+        } else {
+            Completion::no(ResponseCode::Cannot, "The owner of a mailbox keeps all rights")
         });
     }
     let change = GrantChange {
@@ -167,9 +166,10 @@ async fn grantee(connection: &Connection, name: &str, grants: &[Grant]) -> Resul
 async fn administered(location: &MailboxLocation) -> Result<(AccountAccess, Vec<Grant>), Failure> {
     let mut access = location.store.access(Some(&location.name)).await?;
     let mailbox = access.mailboxes.pop().ok_or(Rejection::NoSuchMailbox)?;
-    match mailbox.rights.contains(Rights::ADMINISTER) {
-        true => Ok((access, mailbox.grants)),
-        false => Err(mailbox.rights.error_challenge().into()),
+    if mailbox.rights.contains(Rights::ADMINISTER) {
+        Ok((access, mailbox.grants))
+    } else {
+        Err(mailbox.rights.error_challenge().into())
     }
 }
 

@@ -390,9 +390,10 @@ fn encoded(literal: Literal, message: &[u8]) -> Option<Received> {
 /// Rejects NUL: messages are stored in a form that every client can read (RFC 3501 §9, CHAR8).
 fn holds_nul(literal: Literal) -> Completion {
     // RFC 3516 §4.4 defines a code for mailboxes that do not store binary content.
-    let code = match literal.binary {
-        true => ResponseCode::UnknownCte,
-        false => ResponseCode::Cannot,
+    let code = if literal.binary {
+        ResponseCode::UnknownCte
+    } else {
+        ResponseCode::Cannot
     };
     Completion::no(code, "A message cannot hold NUL, encode it in base64")
 }

@@ -42,9 +42,10 @@ fn chosen(order: &CollationOrder) -> Option<Collation> {
 }
 
 fn order_matches(order: &CollationOrder, comparator: Comparator) -> bool {
-    match order.is_default() {
-        true => comparator == Comparator::default(),
-        false => order.matches(identifier(comparator)),
+    if order.is_default() {
+        comparator == Comparator::default()
+    } else {
+        order.matches(identifier(comparator))
     }
 }
 

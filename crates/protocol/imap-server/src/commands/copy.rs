@@ -71,9 +71,10 @@ pub(super) async fn move_messages(connection: &mut Connection, copy: CopyOrMove)
 /// (RFC 6851 §3.3), and below feature level 8 a COPY has copied them: `is_partial`.
 async fn expunge_issued<T>(connection: &mut Connection, is_partial: bool) -> Result<T, Failure> {
     connection.sync(Expunges::Requested).await?;
-    let text = match is_partial {
-        true => "Some of the messages no longer exist; the others are in the destination",
-        false => "Some of the messages no longer exist",
+    let text = if is_partial {
+        "Some of the messages no longer exist; the others are in the destination"
+    } else {
+        "Some of the messages no longer exist"
     };
     Err(Completion::no(ResponseCode::ExpungeIssued, text).into())
 }

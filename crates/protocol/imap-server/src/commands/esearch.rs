@@ -136,12 +136,13 @@ async fn search_mailboxes(
             "The selected mailbox is not among those searched",
         );
     }
-    Ok(match is_complete {
-        true => completion,
-        false => Completion::no(
+    Ok(if is_complete {
+        completion
+    } else {
+        Completion::no(
             ResponseCode::Unavailable,
             "Not all mailboxes of others could be searched",
-        ),
+        )
     })
 }
 
@@ -179,9 +180,10 @@ impl SearchScope<'_> {
             .filter(|filter| !matches!(filter, Mailboxes::Named(_)));
         let needs_others = listed.any(|filter| filter.include_others(self.others));
         let load = async {
-            match needs_others {
-                true => VisibleMailboxes::load(&own).await,
-                false => VisibleMailboxes::load_own(&own).await,
+            if needs_others {
+                VisibleMailboxes::load(&own).await
+            } else {
+                VisibleMailboxes::load_own(&own).await
             }
         };
         let visible = connection.in_progress(load).await??;

@@ -94,9 +94,10 @@ async fn report(
     connection.sync(Expunges::Held).await?;
     let sequence = Arc::clone(connection.selected()?.sequence());
     // RFC 9586 §3: responses must not use sequence numbers.
-    let numbering = match connection.session.enabled.uid_only {
-        true => Addressing::Uid,
-        false => Addressing::Sequence,
+    let numbering = if connection.session.enabled.uid_only {
+        Addressing::Uid
+    } else {
+        Addressing::Sequence
     };
     for message in &result.filtered {
         let Some(number) = results::number(message.uid, &sequence, numbering) else {

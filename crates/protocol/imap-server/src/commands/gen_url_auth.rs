@@ -48,9 +48,10 @@ async fn link_to_sign(connection: &Connection, to_sign: &UrlToSign) -> Result<Ur
         return Err(Completion::bad("The URL must name you as its user").into());
     }
     // Users also see their own mailboxes under "Other Users", but those names would not resolve for the URL's holder.
-    match urlauth::own_mailbox(connection, mailbox).await? == link.mailbox {
-        true => Ok(link),
-        false => Err(no_such_mailbox()),
+    if urlauth::own_mailbox(connection, mailbox).await? == link.mailbox {
+        Ok(link)
+    } else {
+        Err(no_such_mailbox())
     }
 }
 

@@ -60,9 +60,10 @@ fn cut_to(limit: Option<NonZeroU32>, uids: &mut UidSet) -> Option<Cut> {
     let (mut kept, mut rest) = (UidSet::new(), limit);
     for (first, last) in uids.ranges().rev() {
         let length = last.get() - first.get() + 1;
-        let begin = match length > rest {
-            true => Uid::new(last.get() - rest + 1)?,
-            false => first,
+        let begin = if length > rest {
+            Uid::new(last.get() - rest + 1)?
+        } else {
+            first
         };
         kept.insert_range(begin, last);
         rest = rest.saturating_sub(length);

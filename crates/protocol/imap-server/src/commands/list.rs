@@ -151,9 +151,10 @@ async fn load(
 ) -> Result<(VisibleMailboxes, BTreeSet<name::MailboxName>), Failure> {
     let own = connection.own_store()?;
     let mut levels = shared_namespaces(&connection.services).iter();
-    let mut visible = match levels.any(|level| wanted.reaches(level)) {
-        true => VisibleMailboxes::load(&own).await?,
-        false => VisibleMailboxes::load_own(&own).await?,
+    let mut visible = if levels.any(|level| wanted.reaches(level)) {
+        VisibleMailboxes::load(&own).await?
+    } else {
+        VisibleMailboxes::load_own(&own).await?
     };
     let presumed = visible.presume_subscribed();
     Ok((visible, presumed))
@@ -161,9 +162,10 @@ async fn load(
 
 /// An incomplete list is no failure: mbsync and Roundcube would then lose the user's own mailboxes too.
 fn completion(visible: &VisibleMailboxes) -> Completion {
-    match visible.is_complete() {
-        true => Completion::ok("Listed"),
-        false => Completion::ok("Listed; some shared mailboxes are unavailable now"),
+    if visible.is_complete() {
+        Completion::ok("Listed")
+    } else {
+        Completion::ok("Listed; some shared mailboxes are unavailable now")
     }
 }
 
@@ -243,9 +245,10 @@ impl Returns {
         if listed.mailbox.is_none() {
             // RFC 3501 §9, `mbx-list-sflag`: at most one of these. `\NonExistent` is more precise, for clients that
             // know it (RFC 5258 §3).
-            attributes.push(match self.extended {
-                true => ListAttribute::NonExistent,
-                false => ListAttribute::NoSelect,
+            attributes.push(if self.extended {
+                ListAttribute::NonExistent
+            } else {
+                ListAttribute::NoSelect
             });
         }
         if self.subscribed && listed.subscribed {
@@ -297,13 +300,14 @@ async fn write_status(
     let (Ok(name), false) = (MailboxName::new(&name), items.is_empty()) else {
         return Ok(());
     };
-    let written = match mailbox.is_virtual {
+    let written = if mailbox.is_virtual {
         // The tree has a virtual mailbox's counts as of its last access.
-        true => match status::counted(location).await {
+        match status::counted(location).await {
             Ok(counted) => status::write(connection, &name, items, (&location.store, &counted)).await,
             Err(error) => Err(error.into()),
-        },
-        false => status::write(connection, &name, items, (&location.store, mailbox)).await,
+        }
+    } else {
+        status::write(connection, &name, items, (&location.store, mailbox)).await
     };
     match written {
         Err(Failure::Store(StoreError::Rejected(Rejection::NoSuchMailbox | Rejection::NotPermitted))) => {

@@ -172,9 +172,10 @@ async fn send_events(connection: &mut Connection, expunges: Expunges) -> Result<
     let Some(notifying) = connection.session.notifying_mut() else {
         return Ok(());
     };
-    let expunges = match notifying.selected.immediate {
-        true => Expunges::Sent,
-        false => expunges,
+    let expunges = if notifying.selected.immediate {
+        Expunges::Sent
+    } else {
+        expunges
     };
     if let Some(fetched) = notifying.take_changes() {
         connection.report_changes(fetched, expunges).await?;
@@ -291,17 +292,19 @@ fn report_name(connection: &mut Connection, view: &AccountView, name: &str, old_
     let mailbox = entry.and_then(|entry| entry.mailbox.as_ref());
     if mailbox.is_none() {
         let is_unreadable = entry.is_some_and(|entry| view.unreadable().contains(&entry.name));
-        attributes.push(match is_unreadable {
-            true => ListAttribute::NoAccess,
-            false => ListAttribute::NonExistent,
+        attributes.push(if is_unreadable {
+            ListAttribute::NoAccess
+        } else {
+            ListAttribute::NonExistent
         });
     }
     if entry.is_some_and(|entry| entry.subscribed) {
         attributes.push(ListAttribute::Subscribed);
     }
-    attributes.push(match view.has_children(name) || is_root {
-        true => ListAttribute::HasChildren,
-        false => ListAttribute::HasNoChildren,
+    attributes.push(if view.has_children(name) || is_root {
+        ListAttribute::HasChildren
+    } else {
+        ListAttribute::HasNoChildren
     });
     if let Some(mailbox) = mailbox {
         let uses = convert::wire_special_uses(mailbox.special_use);

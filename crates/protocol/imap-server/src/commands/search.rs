@@ -118,9 +118,10 @@ pub(super) async fn build_completion(
 ) -> CommandResult {
     let completion = Completion::ok(text);
     let is_complete = matches == within.len();
-    match !is_complete && connection.has_pending_expunges(within).await? {
-        true => Ok(completion.with_plain(ResponseCode::ExpungeIssued)),
-        false => Ok(completion),
+    if !is_complete && connection.has_pending_expunges(within).await? {
+        Ok(completion.with_plain(ResponseCode::ExpungeIssued))
+    } else {
+        Ok(completion)
     }
 }
 
@@ -190,12 +191,11 @@ async fn find(connection: &mut Connection, searching: &mut SearchRequest) -> Res
     let mailbox = connection.selected()?.mailbox;
     let key = compile(connection, search)?;
     let mut within = searched(&key, connection.selected()?.sequence().uids());
-    let cut = match searching.order.is_empty() {
-        true => limit::cut(connection, &mut within),
-        false => {
-            limit::check_whole(connection, &within)?;
-            None
-        }
+    let cut = if searching.order.is_empty() {
+        limit::cut(connection, &mut within)
+    } else {
+        limit::check_whole(connection, &within)?;
+        None
     };
     let program = SearchProgram {
         key,

@@ -41,9 +41,10 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
     login.selected_store = Arc::clone(&store);
     login.selected_level = location.level.clone();
     let views = &connection.services.views;
-    let first = match select.qresync.is_none() && !views.holds(store.account(), &location.name) {
-        true => first_read(&store, &location).await?,
-        false => SmallResponse::default(),
+    let first = if select.qresync.is_none() && !views.holds(store.account(), &location.name) {
+        first_read(&store, &location).await?
+    } else {
+        SmallResponse::default()
     };
     if let Some(summary) = first.summary
         // `\Recent` is reserved for the owner and does not apply to other users.
@@ -101,9 +102,10 @@ async fn granted(location: &MailboxLocation, wanted: Access) -> Result<Access, F
     let rights = location.access().await?.rights;
     let changing = Rights::INSERT.with(Rights::EXPUNGE);
     let changes = rights.intersects(changing) || rights.changeable_flags() != FlagBits::EMPTY;
-    Ok(match changes {
-        true => Access::Granted(rights),
-        false => Access::ReadOnly,
+    Ok(if changes {
+        Access::Granted(rights)
+    } else {
+        Access::ReadOnly
     })
 }
 

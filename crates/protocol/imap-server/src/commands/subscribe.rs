@@ -20,9 +20,10 @@ pub(super) async fn subscribe(
         subscribed,
     };
     connection.own_store()?.change_mailboxes(command).await?;
-    connection.record_own_names([match subscribed {
-        true => OwnName::Subscribed(name),
-        false => OwnName::Unsubscribed(name),
+    connection.record_own_names([if subscribed {
+        OwnName::Subscribed(name)
+    } else {
+        OwnName::Unsubscribed(name)
     }]);
     Ok(Completion::ok(if subscribed {
         "Subscribed"

@@ -101,12 +101,11 @@ pub(super) async fn own_mailbox(
     name: &wire::MailboxName,
 ) -> Result<MailboxName, Failure> {
     let location = connection.location(name).await?;
-    match location.store.is_own() {
-        true => Ok(location.name),
-        false => {
-            let text = "Only the owner of a mailbox can authorize URLs for it";
-            Err(Completion::no(ResponseCode::Cannot, text).into())
-        }
+    if location.store.is_own() {
+        Ok(location.name)
+    } else {
+        let text = "Only the owner of a mailbox can authorize URLs for it";
+        Err(Completion::no(ResponseCode::Cannot, text).into())
     }
 }
 

@@ -159,11 +159,10 @@ impl Connection {
         if !location.name.is_net_unicode() {
             return Err(Rejection::Name(NameError::Character).into());
         }
-        match location.store.is_own() && is_below(&location.name, shared_namespaces(&self.services)) {
-            true => {
-                Err(Completion::no(ResponseCode::Cannot, "This name is reserved for shared mailboxes").into())
-            }
-            false => Ok(location),
+        if location.store.is_own() && is_below(&location.name, shared_namespaces(&self.services)) {
+            Err(Completion::no(ResponseCode::Cannot, "This name is reserved for shared mailboxes").into())
+        } else {
+            Ok(location)
         }
     }
 }
@@ -195,9 +194,10 @@ pub(super) fn owners_level(name: &MailboxName, options: &ProxyOptions) -> Option
 }
 
 pub(super) fn level_of(owner: &Address, is_public: bool) -> String {
-    match is_public {
-        true => PUBLIC.to_owned(),
-        false => format!("{OTHERS}{SEPARATOR}{owner}"),
+    if is_public {
+        PUBLIC.to_owned()
+    } else {
+        format!("{OTHERS}{SEPARATOR}{owner}")
     }
 }
 
@@ -210,9 +210,10 @@ pub(crate) async fn account_named(
     user: &str,
     host: &str,
 ) -> Result<AccountId, StoreError> {
-    let address = match user.contains('@') {
-        true => None,
-        false => Address::prepared(&format!("{user}@{host}")),
+    let address = if user.contains('@') {
+        None
+    } else {
+        Address::prepared(&format!("{user}@{host}"))
     };
     let (named, addressed) = try_join(
         known_account(services, Address::prepared(user)),

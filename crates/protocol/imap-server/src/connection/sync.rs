@@ -51,12 +51,12 @@ impl Connection {
             since: view_modseq.unwrap_or(selected.modseq()),
             messages,
         };
-        let response = match read.messages.uids.is_empty() {
-            true => None,
-            false => self
-                .in_progress(store.small_read(&read))
+        let response = if read.messages.uids.is_empty() {
+            None
+        } else {
+            self.in_progress(store.small_read(&read))
                 .await?
-                .map_err(lost_mailbox)?,
+                .map_err(lost_mailbox)?
         };
         let response = response.unwrap_or_default();
         let changes = response

@@ -34,11 +34,13 @@ impl Mailboxes {
                 .filter_map(|name| convert::mailbox_name(name, style).ok());
             known.collect()
         };
-        let below =
-            |names: &[wire::MailboxName], set| match names.iter().any(|name| style.is_root(name.as_str())) {
-                true => Self::WithRoot(Box::new(set)),
-                false => set,
-            };
+        let below = |names: &[wire::MailboxName], set| {
+            if names.iter().any(|name| style.is_root(name.as_str())) {
+                Self::WithRoot(Box::new(set))
+            } else {
+                set
+            }
+        };
         match filter {
             MailboxFilter::Selected | MailboxFilter::SelectedDelayed => None,
             // Any mailbox can receive deliveries through `name+mailbox`.

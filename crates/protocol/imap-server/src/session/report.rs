@@ -139,9 +139,10 @@ pub(crate) fn encode_state(
 
 /// Starts a FETCH response, or UIDFETCH with UIDONLY (RFC 9586 §3).
 pub(crate) fn begin_fetch((number, uid): (SeqNum, Uid), enabled: Enabled, out: &mut Vec<u8>) -> FetchWriter {
-    match enabled.uid_only {
-        true => FetchWriter::begin_uid(out, convert::wire_uid(uid)),
-        false => FetchWriter::begin(out, number),
+    if enabled.uid_only {
+        FetchWriter::begin_uid(out, convert::wire_uid(uid))
+    } else {
+        FetchWriter::begin(out, number)
     }
 }
 

@@ -214,9 +214,10 @@ impl Client {
             return;
         };
         let item = if silent { "+FLAGS.SILENT" } else { "+FLAGS" };
-        let command = match by_uid {
-            true => format!("UID STORE {uid} {item} ({flag})"),
-            false => format!("STORE {} {item} ({flag})", index + 1),
+        let command = if by_uid {
+            format!("UID STORE {uid} {item} ({flag})")
+        } else {
+            format!("STORE {} {item} ({flag})", index + 1)
         };
         let responses = self.peer.command("t", &command).await;
         let done = is_ok(&responses);

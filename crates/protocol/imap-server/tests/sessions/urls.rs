@@ -35,9 +35,10 @@ async fn submission_server_fetches_authorized_urls() {
         for (url, may_read) in urls.iter().zip(may_read) {
             let fetched = peer.command("a002", &format!("URLFETCH {url}")).await;
             assert!(is_ok(&fetched), "{fetched:?}");
-            let text = match may_read {
-                true => r"{28}\r\nSi vis pacem, para bellum.\r\n",
-                false => "NIL",
+            let text = if may_read {
+                r"{28}\r\nSi vis pacem, para bellum.\r\n"
+            } else {
+                "NIL"
             };
             assert_eq!(fetched[0], format!("* URLFETCH {url} {text}"), "{user}");
         }

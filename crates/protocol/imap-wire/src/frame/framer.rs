@@ -338,9 +338,10 @@ impl Framer {
         self.keep(take(input, taken));
         let (left, is_part) = (left - taken, matches!(self.state, State::PartLiteral { .. }));
         if left > 0 {
-            self.state = match is_part {
-                true => State::PartLiteral { left },
-                false => State::Literal { left },
+            self.state = if is_part {
+                State::PartLiteral { left }
+            } else {
+                State::Literal { left }
             };
             return None;
         }

@@ -213,8 +213,9 @@ fn literal_after_utf8<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Lite
     let (rest, ()) = sp(context, input)?;
     let (rest, ()) = exact("(", rest)?;
     let (after, literal) = expect("a message as a literal8", rest, literal_header)?;
-    match literal.binary {
-        true => Ok((after, literal)),
-        false => Err(fail(rest, WireError::LiteralForbidden)),
+    if literal.binary {
+        Ok((after, literal))
+    } else {
+        Err(fail(rest, WireError::LiteralForbidden))
     }
 }

@@ -41,9 +41,10 @@ fn flag<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Option<Flag>> {
         _ => Keyword::new(word).map(Flag::Keyword),
     };
     if known.is_none() {
-        let leniency = match word.eq_ignore_ascii_case(b"\\Recent") {
-            true => Leniency::RecentFlag,
-            false => Leniency::UnknownFlag,
+        let leniency = if word.eq_ignore_ascii_case(b"\\Recent") {
+            Leniency::RecentFlag
+        } else {
+            Leniency::UnknownFlag
         };
         context.tolerate(leniency, input)?;
     }

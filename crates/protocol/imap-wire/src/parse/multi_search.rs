@@ -57,9 +57,10 @@ fn sources<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Vec<MailboxFilt
     };
     let (after, ()) = sp_before(context, FILTER, after)?;
     let (rest, sources) = list1(context, after, |input| source(context, input))?;
-    match sources.len() > SOURCES_MAX {
-        true => Err(fail(after, WireError::TooManyElements)),
-        false => Ok((rest, sources)),
+    if sources.len() > SOURCES_MAX {
+        Err(fail(after, WireError::TooManyElements))
+    } else {
+        Ok((rest, sources))
     }
 }
 

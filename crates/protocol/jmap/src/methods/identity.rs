@@ -140,9 +140,10 @@ impl Identities {
     }
 
     fn state(&self) -> String {
-        match self.all.len() <= LISTED_MAX {
-            true => listing(&self.hashes()),
-            false => ids::digest(&json!(self.all)),
+        if self.all.len() <= LISTED_MAX {
+            listing(&self.hashes())
+        } else {
+            ids::digest(&json!(self.all))
         }
     }
 

@@ -209,10 +209,11 @@ async fn activate(
 fn free_name(list: &ScriptList, text: &str, own: Option<&ScriptName>) -> Result<ScriptName, SetError> {
     let name = ScriptName::parse(text)
         .ok_or_else(|| SetError::property("name", "it is empty or too long, or has a control character"))?;
-    match list.sizes.contains_key(&name) && Some(&name) != own {
-        true => Err(SetError::new("alreadyExists", "another script has this name")
-            .with("existingId", id(list, &name).into())),
-        false => Ok(name),
+    if list.sizes.contains_key(&name) && Some(&name) != own {
+        Err(SetError::new("alreadyExists", "another script has this name")
+            .with("existingId", id(list, &name).into()))
+    } else {
+        Ok(name)
     }
 }
 

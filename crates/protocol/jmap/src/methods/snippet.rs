@@ -138,9 +138,10 @@ fn folded_characters(text: &str) -> impl Iterator<Item = (usize, char, Range<usi
     text.char_indices()
         .scan(String::new(), |folded, (offset, character)| {
             let start = folded.len();
-            match character.is_ascii_graphic() {
-                true => folded.push(character),
-                false => fold_into(character.encode_utf8(&mut [0; 4]), folded),
+            if character.is_ascii_graphic() {
+                folded.push(character);
+            } else {
+                fold_into(character.encode_utf8(&mut [0; 4]), folded);
             }
             Some((offset, character, start..folded.len()))
         })

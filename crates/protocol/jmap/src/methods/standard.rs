@@ -39,20 +39,22 @@ pub(super) fn or_null(map: Object) -> Value {
 }
 
 pub(super) fn check_count(count: usize) -> Result<(), MethodError> {
-    match count > OBJECTS_MAX {
-        true => Err(MethodError::too_large(format!(
+    if count > OBJECTS_MAX {
+        Err(MethodError::too_large(format!(
             "a call takes at most {OBJECTS_MAX} objects"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
 pub(super) fn check_properties(properties: &[String]) -> Result<(), MethodError> {
-    match properties.len() > PROPERTIES_MAX {
-        true => Err(MethodError::too_large(format!(
+    if properties.len() > PROPERTIES_MAX {
+        Err(MethodError::too_large(format!(
             "a call takes at most {PROPERTIES_MAX} properties"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -59,9 +59,10 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     let mut response = SetResponse::new(request.if_in_state);
     let state = records::state(call).await?;
     response.observe(call, state.clone())?;
-    let mut filed = match on_success.patches.is_empty() && on_success.destroyed.is_empty() {
-        true => None,
-        false => Some(email::Outcome::begin(call, None).await?),
+    let mut filed = if on_success.patches.is_empty() && on_success.destroyed.is_empty() {
+        None
+    } else {
+        Some(email::Outcome::begin(call, None).await?)
     };
     let email_of =
         |call: &Call<'_>, record: &Object| Some(call.id(record.get("emailId")?.as_str()?).to_owned());
@@ -292,9 +293,10 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
             "a message has exactly one From field, with at least one address and at most ten",
         ));
     }
-    match authors.iter().flatten().all(|author| is_address(author)) {
-        true => Ok(authors.concat()),
-        false => Err(refusal(SendRefusal::Author)),
+    if authors.iter().flatten().all(|author| is_address(author)) {
+        Ok(authors.concat())
+    } else {
+        Err(refusal(SendRefusal::Author))
     }
 }
 
@@ -429,11 +431,12 @@ fn outgoing(
     message.extend_from_slice(&stored[copied..]);
     let bytes_max =
         (service.options.message_bytes_max as u64).min(profile.sendable_bytes_max.unwrap_or(u64::MAX));
-    match message.len() as u64 > bytes_max {
-        true => Err(SetError::bare("tooLarge")
+    if message.len() as u64 > bytes_max {
+        Err(SetError::bare("tooLarge")
             .with("maxSize", bytes_max.into())
-            .into()),
-        false => Ok(memory.attach(message)),
+            .into())
+    } else {
+        Ok(memory.attach(message))
     }
 }
 

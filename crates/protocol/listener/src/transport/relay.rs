@@ -208,9 +208,10 @@ mod tests {
             read_bytes(&mut server, 14).await;
             server.write_all(&[b'x'; 3000]).await.unwrap();
             drop(server);
-            match is_client_done {
-                true => client.shutdown().await.unwrap(),
-                false => client.write_all(b"\r\n").await.unwrap(),
+            if is_client_done {
+                client.shutdown().await.unwrap();
+            } else {
+                client.write_all(b"\r\n").await.unwrap();
             }
             for _ in 0..3 {
                 sleep(2 * HALF_CLOSE_TIMEOUT).await;

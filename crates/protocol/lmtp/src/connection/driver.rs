@@ -133,9 +133,10 @@ impl Driver {
         let shared = Arc::clone(&self.shared);
         let in_transaction = self.session.transaction().is_some();
         let stopped = async {
-            match in_transaction {
-                true => shared.connections.drain.expired().await,
-                false => shared.connections.drain.begun().await,
+            if in_transaction {
+                shared.connections.drain.expired().await
+            } else {
+                shared.connections.drain.begun().await
             }
         };
         let transaction = self

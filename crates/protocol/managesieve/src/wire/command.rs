@@ -128,9 +128,10 @@ impl<'a> Words<'a> {
 
     fn optional_string(&mut self) -> Result<Option<Text<'a>>, SyntaxError> {
         self.skip_space();
-        match self.0.is_empty() {
-            true => Ok(None),
-            false => self.string().map(Some),
+        if self.0.is_empty() {
+            Ok(None)
+        } else {
+            self.string().map(Some)
         }
     }
 
@@ -160,9 +161,10 @@ impl<'a> Words<'a> {
 
     fn end(&mut self) -> Result<(), SyntaxError> {
         self.skip_space();
-        match self.0.is_empty() {
-            true => Ok(()),
-            false => Err(SyntaxError::Arguments),
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            Err(SyntaxError::Arguments)
         }
     }
 }

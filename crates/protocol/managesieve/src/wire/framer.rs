@@ -35,9 +35,10 @@ impl Framer {
             *input = unread;
             let Some(length) = literal_length(line) else {
                 let command = std::mem::take(self);
-                return Some(match command.is_too_long {
-                    true => Err(TooLong),
-                    false => Ok(command.bytes),
+                return Some(if command.is_too_long {
+                    Err(TooLong)
+                } else {
+                    Ok(command.bytes)
                 });
             };
             self.missing = length;

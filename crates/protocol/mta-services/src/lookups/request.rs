@@ -153,9 +153,10 @@ type Taken<'a> = Option<(LookupRequest, &'a [u8])>;
 /// Parses a netstring with a map name and a key: `27:recipients anna@example.org,`.
 fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     let Some((digits, remaining)) = split(unread, b':') else {
-        return match unread.len() > LENGTH_DIGITS_MAX {
-            true => Err(CloseReason::ProtocolViolation),
-            false => Ok(None),
+        return if unread.len() > LENGTH_DIGITS_MAX {
+            Err(CloseReason::ProtocolViolation)
+        } else {
+            Ok(None)
         };
     };
     let length = std::str::from_utf8(digits).ok();

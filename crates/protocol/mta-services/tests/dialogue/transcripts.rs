@@ -14,9 +14,10 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dialogue/transc
 
 /// Connects to the service that a transcript tests.
 fn connect(path: &Path) -> FakeMta {
-    FakeMta::connect(&match path.extension().is_some_and(|ending| ending == "sasl") {
-        true => harness::logins(Arc::new(harness::store())),
-        false => harness::lookups(),
+    FakeMta::connect(&if path.extension().is_some_and(|ending| ending == "sasl") {
+        harness::logins(Arc::new(harness::store()))
+    } else {
+        harness::lookups()
     })
 }
 

@@ -28,9 +28,10 @@ impl AccountStore {
             .replication()
             .known_topology()
             .map(|known| known.founding_level);
-        let default = match founding_level >= Some(FeatureLevel::TENANTS) {
-            true => SharingPolicy::Domain,
-            false => SharingPolicy::Anywhere,
+        let default = if founding_level >= Some(FeatureLevel::TENANTS) {
+            SharingPolicy::Domain
+        } else {
+            SharingPolicy::Anywhere
         };
         SharingRules {
             policy: options.policy.unwrap_or(default),
@@ -118,9 +119,10 @@ impl AccountStore {
                 _ => self.reaches(&actor, &change.to).await?,
             };
         }
-        match is_allowed {
-            true => Ok(()),
-            false => Err(Rejection::NoSuchAddress.into()),
+        if is_allowed {
+            Ok(())
+        } else {
+            Err(Rejection::NoSuchAddress.into())
         }
     }
 

@@ -30,9 +30,10 @@ impl AccountStore {
     ) -> BoxFuture<'a, Result<Command, StoreError>> {
         Box::pin(async move {
             let is_owner = caller.owner == caller.actor;
-            let right = match is_owner {
-                true => required_right(caller, &command),
-                false => Right::Session,
+            let right = if is_owner {
+                required_right(caller, &command)
+            } else {
+                Right::Session
             };
             self.authorise(caller, right).await?;
             if request.session != caller.session {
@@ -48,9 +49,10 @@ impl AccountStore {
                 // A retry gets its original response: a user who deleted a mailbox has no rights in it any more, and may
                 // have missed the first response.
                 Err(StoreError::Rejected(refusal)) => {
-                    match self.is_repeated(caller, request, &command).await? {
-                        true => Ok(command),
-                        false => Err(refusal.into()),
+                    if self.is_repeated(caller, request, &command).await? {
+                        Ok(command)
+                    } else {
+                        Err(refusal.into())
                     }
                 }
                 permitted => permitted,
@@ -146,9 +148,10 @@ impl AccountStore {
             MailboxCommand::Grant(change) if change.to.account() != Some(caller.owner) => {
                 let mailbox = MailboxRef::Name(change.mailbox.clone());
                 // Users can give up their own rights.
-                let needed = match change.is_waiver_by(caller.actor) {
-                    true => Rights::LOOKUP,
-                    false => Rights::ADMINISTER,
+                let needed = if change.is_waiver_by(caller.actor) {
+                    Rights::LOOKUP
+                } else {
+                    Rights::ADMINISTER
                 };
                 let rights = self.rights_in((caller.owner, caller.actor), &mailbox).await?;
                 if !rights.intersects(needed.with(Rights::ADMINISTER)) {

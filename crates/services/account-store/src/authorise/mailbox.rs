@@ -94,9 +94,10 @@ impl AccountStore {
         let has_one = self.read_account(caller.owner, move |rows| {
             read::has_rights_in_any_mailbox(rows, &user, rights).map_err(StoreError::from)
         });
-        match has_one.await? {
-            true => Ok(group),
-            false => Err(Rejection::NotPermitted.into()),
+        if has_one.await? {
+            Ok(group)
+        } else {
+            Err(Rejection::NotPermitted.into())
         }
     }
 
@@ -125,9 +126,10 @@ impl AccountStore {
         needed: Rights,
     ) -> Result<Rights, StoreError> {
         let rights = self.rights_in((caller.owner, caller.actor), mailbox).await?;
-        match rights.contains(needed) {
-            true => Ok(rights),
-            false => Err(rights.error_challenge().into()),
+        if rights.contains(needed) {
+            Ok(rights)
+        } else {
+            Err(rights.error_challenge().into())
         }
     }
 
@@ -142,9 +144,10 @@ impl AccountStore {
             Rights::INSERT,
             Rights::POST,
         ];
-        match any.into_iter().any(|right| rights.contains(right)) {
-            true => Ok(()),
-            false => Err(rights.error_challenge().into()),
+        if any.into_iter().any(|right| rights.contains(right)) {
+            Ok(())
+        } else {
+            Err(rights.error_challenge().into())
         }
     }
 
@@ -159,9 +162,10 @@ impl AccountStore {
             read::rights_above(rows, &user, &name).map_err(StoreError::from)
         });
         let above = above.await?;
-        match above.contains(Rights::CREATE) {
-            true => Ok(above),
-            false => Err(Rejection::NotPermitted.into()),
+        if above.contains(Rights::CREATE) {
+            Ok(above)
+        } else {
+            Err(Rejection::NotPermitted.into())
         }
     }
 }

@@ -45,9 +45,10 @@ impl AccountStore {
         if self.sessions().is_subscribed(caller.session) {
             return Ok(());
         }
-        let is_admitted = match caller.owner == caller.actor {
-            true => Box::pin(self.admits_owner(claims)).await?,
-            false => Box::pin(self.admits_visitor(caller.owner, claims)).await?,
+        let is_admitted = if caller.owner == caller.actor {
+            Box::pin(self.admits_owner(claims)).await?
+        } else {
+            Box::pin(self.admits_visitor(caller.owner, claims)).await?
         };
         if !is_admitted || !Box::pin(self.admits_master(claims)).await {
             tracing::debug!(account = %caller.actor, "refusing a call of a session that has ended");

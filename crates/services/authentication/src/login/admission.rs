@@ -280,8 +280,9 @@ const UNNAMED: char = char::REPLACEMENT_CHARACTER;
 /// Returns the name that failures are counted under. A client that is identified only by its credential is counted by
 /// IP address.
 pub(super) fn counted_as(request: &LoginRequest, may_be_unnamed: bool) -> Option<Address> {
-    match request.user.is_empty() && may_be_unnamed {
-        true => Address::parse(&format!("{UNNAMED}{}", request.peer)),
-        false => sasl::login_name(&request.user).ok(),
+    if request.user.is_empty() && may_be_unnamed {
+        Address::parse(&format!("{UNNAMED}{}", request.peer))
+    } else {
+        sasl::login_name(&request.user).ok()
     }
 }

@@ -19,9 +19,10 @@ use crate::login_account::LoginAccount;
 
 /// Returns why a proxy that passes nobody through cannot serve an account on a backend. Except for JMAP, it lacks only a setting.
 pub(super) fn without_passthrough(request: &LoginRequest) -> LoginFailure {
-    match request.protocol == Protocols::JMAP {
-        true => LoginFailure::Forbidden(LoginRule::Backend),
-        false => LoginFailure::Unavailable,
+    if request.protocol == Protocols::JMAP {
+        LoginFailure::Forbidden(LoginRule::Backend)
+    } else {
+        LoginFailure::Unavailable
     }
 }
 
@@ -40,10 +41,11 @@ impl LoginExchange {
             None => {
                 let backend = self.request.default_backend.clone();
                 let level = self.authenticator.store.feature_level();
-                match backend.is_some() && level < FeatureLevel::SCRIPTS {
+                if backend.is_some() && level < FeatureLevel::SCRIPTS {
                     // Nodes of earlier versions cannot decode the tokens of such sessions.
-                    true => Err(StoreError::unavailable("not all nodes support passthrough yet")),
-                    false => Ok(backend),
+                    Err(StoreError::unavailable("not all nodes support passthrough yet"))
+                } else {
+                    Ok(backend)
                 }
             }
         }

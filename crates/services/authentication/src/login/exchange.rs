@@ -281,9 +281,10 @@ impl LoginExchange {
             upgrade,
             app_password,
         } = authenticated;
-        let admitted = match self.exchange.mechanism().credential_identifies_user() {
-            true => self.proven_by_external_credential(authcid).await?,
-            false => self.proven_by_password(upgrade).await?,
+        let admitted = if self.exchange.mechanism().credential_identifies_user() {
+            self.proven_by_external_credential(authcid).await?
+        } else {
+            self.proven_by_password(upgrade).await?
         };
         let (user, own) = match admitted {
             Ok(admitted) => admitted,

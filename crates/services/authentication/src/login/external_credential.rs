@@ -96,17 +96,17 @@ impl LoginExchange {
 
     async fn check_token(&mut self, token: &Secret<String>, named: Option<&Address>) -> Option<Proven> {
         let issuer = self.authenticator.verifiers.issuer.clone()?;
-        let user = match token.expose().is_empty() {
-            true => Err(AccessTokenFault::Malformed),
-            false => {
-                let asked = match Protocols::manages_credentials(self.request.protocol) {
-                    true => issuer.console_user_of(token).await,
-                    false => issuer.user_of(token).await,
-                };
-                // An unreachable issuer is logged once, not for each login.
-                let unanswered = |error| tracing::debug!(%error, "failed to verify access token");
-                asked.map_err(unanswered).ok()?
-            }
+        let user = if token.expose().is_empty() {
+            Err(AccessTokenFault::Malformed)
+        } else {
+            let asked = if Protocols::manages_credentials(self.request.protocol) {
+                issuer.console_user_of(token).await
+            } else {
+                issuer.user_of(token).await
+            };
+            // An unreachable issuer is logged once, not for each login.
+            let unanswered = |error| tracing::debug!(%error, "failed to verify access token");
+            asked.map_err(unanswered).ok()?
         };
         if let Ok(user) = &user
             && self.authenticator.store.feature_level() >= FeatureLevel::EMAIL_EDITS

@@ -116,9 +116,10 @@ impl Restorer {
         }
         let found = spread.inventory.lock().clone();
         // A request that finds no account at all probably lacks `--from`, or names the wrong time.
-        let may_lack_accounts = match found.has_accounts {
-            true => found.has_uncreated || spread.report.lock().has_failures(),
-            false => was_deferring || (!self.is_own && spread.report.lock().has_failures()),
+        let may_lack_accounts = if found.has_accounts {
+            found.has_uncreated || spread.report.lock().has_failures()
+        } else {
+            was_deferring || (!self.is_own && spread.report.lock().has_failures())
         };
         if may_lack_accounts {
             self.await_domains(&coverage, &forks).await?;
@@ -413,9 +414,10 @@ impl SavedGroup<'_> {
 
     fn record(&self, account: &Account) {
         let mut inventory = self.inventory.lock();
-        match is_served(account) {
-            true => inventory.domains.extend(DomainName::of(&account.address)),
-            false => inventory.removed.extend([account.id]),
+        if is_served(account) {
+            inventory.domains.extend(DomainName::of(&account.address));
+        } else {
+            inventory.removed.extend([account.id]);
         }
     }
 

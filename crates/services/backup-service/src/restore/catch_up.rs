@@ -158,10 +158,7 @@ impl CatchUp<'_> {
 
     /// Makes a change, except in a dry run.
     async fn perform(&self, change: impl Future<Output = Result<(), StoreError>>) -> Result<(), StoreError> {
-        match self.is_dry_run() {
-            true => Ok(()),
-            false => change.await,
-        }
+        if self.is_dry_run() { Ok(()) } else { change.await }
     }
 }
 

@@ -159,9 +159,10 @@ impl Restorer {
         if target.is_outdated && !is_copy {
             self.add_queue(target, saved, None).await?;
         }
-        match target.is_outdated {
-            true => list_omissions(target, &saved.state.rows, is_copy),
-            false => Ok(()),
+        if target.is_outdated {
+            list_omissions(target, &saved.state.rows, is_copy)
+        } else {
+            Ok(())
         }
     }
 
@@ -240,9 +241,10 @@ impl Restorer {
         match part {
             Part::Alias(alias) if self.request.is_dry_run => {
                 let holder = router.address_holder(&alias).await?;
-                return match holder.is_some_and(|holder| holder != target.id) {
-                    true => Err(Rejection::AddressTaken.into()),
-                    false => Ok(()),
+                return if holder.is_some_and(|holder| holder != target.id) {
+                    Err(Rejection::AddressTaken.into())
+                } else {
+                    Ok(())
                 };
             }
             _ if self.request.is_dry_run => return Ok(()),

@@ -54,12 +54,11 @@ impl Outlook {
 impl Measured {
     fn count(&mut self, address: &Address, step: &RestoreProgress) {
         let messages = step.messages + step.present + step.skipped + step.lost + step.refused;
-        let before = match step.is_done || self.stage == RestoreStage::Accounts {
-            true => {
-                self.accounts_done += 1;
-                self.running.remove(address)
-            }
-            false => self.running.insert(address.clone(), messages),
+        let before = if step.is_done || self.stage == RestoreStage::Accounts {
+            self.accounts_done += 1;
+            self.running.remove(address)
+        } else {
+            self.running.insert(address.clone(), messages)
         };
         self.messages_done += messages.saturating_sub(before.unwrap_or(0));
     }

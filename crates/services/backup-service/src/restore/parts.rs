@@ -134,9 +134,10 @@ fn add_restrictions(rows: &MemoryRows, parts: &mut Parts) -> Result<(), StoreErr
         parts.push(change(Setting::SendingLimit, Command::Account(set)));
     }
     if is_suspended_itself(rows)? {
-        let suspend = match account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
-            true => AccountCommand::Border(BorderCommand::SetSuspended(true)),
-            false => AccountCommand::SetSuspended(true),
+        let suspend = if account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
+            AccountCommand::Border(BorderCommand::SetSuspended(true))
+        } else {
+            AccountCommand::SetSuspended(true)
         };
         parts.push(change(Setting::Suspension, Command::Account(suspend)));
     }
@@ -266,9 +267,10 @@ fn add_extras(extras: AccountExtras, is_withheld: impl Fn(&ScriptName) -> bool, 
     } = extras;
     for (name, content) in scripts {
         let what = Setting::Script(name.clone());
-        let import = match is_withheld(&name) {
-            true => ImportCommand::WithheldScript,
-            false => ImportCommand::Script,
+        let import = if is_withheld(&name) {
+            ImportCommand::WithheldScript
+        } else {
+            ImportCommand::Script
         };
         parts.push(change(what, Command::Import(import(Script { name, content }))));
     }

@@ -56,10 +56,12 @@ impl Restorer {
                     || mail.submission.is_some()
                     || (mail.notify_owner && mail.fallback.is_some());
                 // What was queued at an earlier time has been sent since, or is in the newest state.
-                match passes_on && self.at.is_none() {
-                    true if is_secured => self.keep_entry(target, saved, outgoing).await?,
-                    true => restored += u32::from(self.add_entry(target, saved, outgoing).await?),
-                    false => omitted += 1,
+                if !(passes_on && self.at.is_none()) {
+                    omitted += 1;
+                } else if is_secured {
+                    self.keep_entry(target, saved, outgoing).await?;
+                } else {
+                    restored += u32::from(self.add_entry(target, saved, outgoing).await?);
                 }
             }
         }
@@ -202,14 +204,14 @@ impl Restorer {
             target.is_partial = true;
             return Ok(None);
         };
-        match self.request.is_dry_run {
-            true => Ok(Some(stored)),
-            false => self
-                .service
+        if self.request.is_dry_run {
+            Ok(Some(stored))
+        } else {
+            self.service
                 .router
                 .restore_content(target.id, body)
                 .await
-                .map(Some),
+                .map(Some)
         }
     }
 

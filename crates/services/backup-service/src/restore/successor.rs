@@ -74,12 +74,13 @@ impl Restorer {
         address: &Address,
         saved_at: Timestamp,
     ) -> Result<(), StoreError> {
-        match self.is_own && self.service.router.is_domain_newer(address, saved_at).await? == Some(true) {
-            true => Err(ambiguous(&format!(
+        if self.is_own && self.service.router.is_domain_newer(address, saved_at).await? == Some(true) {
+            Err(ambiguous(&format!(
                 "the domain of {address} was created or changed after this backup, and may have another customer; add `--to \
                  {address}` if it does not, or `--to` with an address in another domain"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

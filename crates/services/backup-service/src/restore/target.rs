@@ -241,13 +241,13 @@ fn bounded(lines: &[String], what: &str) -> Vec<String> {
 
 /// Formats UIDs as an IMAP sequence set.
 pub(super) fn uid_list(uids: &UidSet) -> String {
-    let ranges = uids
-        .ranges()
-        .take(UID_RANGES_MAX)
-        .map(|(first, last)| match first == last {
-            true => first.get().to_string(),
-            false => format!("{}:{}", first.get(), last.get()),
-        });
+    let ranges = uids.ranges().take(UID_RANGES_MAX).map(|(first, last)| {
+        if first == last {
+            first.get().to_string()
+        } else {
+            format!("{}:{}", first.get(), last.get())
+        }
+    });
     let more = (uids.ranges().len() > UID_RANGES_MAX).then(|| "...".to_owned());
     ranges.chain(more).collect::<Vec<_>>().join(",")
 }

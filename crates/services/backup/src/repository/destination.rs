@@ -133,9 +133,10 @@ impl Destination {
             .into_iter()
             .flatten()
             .flatten();
-        match lacks_marker && !clusters.any(|cluster| cluster.path().join(NODES).exists()) {
-            true => Err(Error::Vanished(directory.display().to_string())),
-            false => Ok(()),
+        if lacks_marker && !clusters.any(|cluster| cluster.path().join(NODES).exists()) {
+            Err(Error::Vanished(directory.display().to_string()))
+        } else {
+            Ok(())
         }
     }
 

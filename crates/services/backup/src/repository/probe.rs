@@ -89,9 +89,10 @@ impl Repository {
         let (path, content) = (Path::from(format!("{CLUSTERS}/{name}")), Bytes::from(name));
         step("write a test file", self.put(&path, content.clone())).await?;
         let reading = async {
-            match self.get(&path).await? == content {
-                true => Ok(()),
-                false => Err(Error::damaged(&path, "its content differs from what was written")),
+            if self.get(&path).await? == content {
+                Ok(())
+            } else {
+                Err(Error::damaged(&path, "its content differs from what was written"))
             }
         };
         let read = step("read the test file", reading).await;

@@ -82,9 +82,10 @@ impl Group {
     /// Writes a day's log files. The first ones have a new message each, and the others a change of flags.
     async fn pass_day(&mut self, segments: u64, messages: u64) {
         for number in 0..segments {
-            match number < messages {
-                true => self.deliver(),
-                false => self.replica.act(account(1), &Operation::SetSeen(number % 2 == 0)),
+            if number < messages {
+                self.deliver();
+            } else {
+                self.replica.act(account(1), &Operation::SetSeen(number % 2 == 0));
             }
             flush(&mut self.archive, &self.replica).await;
             self.replica.wait(DAY / segments);
@@ -273,9 +274,10 @@ fn losing_a_file_that_a_merge_wrote_loses_no_mail() {
                 let mut merged = group.packs_with(1).await;
                 merged.retain(|pack| !sources.contains(pack));
                 let file = file.unwrap_or(&merged[0]);
-                match is_missing {
-                    true => group.files.delete(file, "a test").await.expect("deleted"),
-                    false => group.corrupt(file).await,
+                if is_missing {
+                    group.files.delete(file, "a test").await.expect("deleted");
+                } else {
+                    group.corrupt(file).await;
                 }
                 assert_eq!(group.faults().await.is_empty(), is_missing);
                 assert!(group.settle().await <= 4, "{file}");

@@ -131,9 +131,10 @@ impl Replica {
             Operation::SetSeen(seen_now) => Command::Message(MessageCommand::Store {
                 mailbox: inbox,
                 uids,
-                operation: match seen_now {
-                    true => FlagOperation::Add,
-                    false => FlagOperation::Remove,
+                operation: if *seen_now {
+                    FlagOperation::Add
+                } else {
+                    FlagOperation::Remove
                 },
                 flags: NamedFlags {
                     system: seen,

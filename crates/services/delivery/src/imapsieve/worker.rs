@@ -99,9 +99,12 @@ impl ImapSieve {
         queue: AccountQueue,
         failures: u32,
     ) -> Result<Option<Duration>, StoreError> {
-        let query = |rows: &dyn ReadRows| match read::is_active(rows)? {
-            true => Ok(read::next_imapsieve_event(rows)?),
-            false => Ok(None),
+        let query = |rows: &dyn ReadRows| {
+            if read::is_active(rows)? {
+                Ok(read::next_imapsieve_event(rows)?)
+            } else {
+                Ok(None)
+            }
         };
         let next = self
             .store

@@ -42,9 +42,10 @@ impl Inbound {
                 self.has_external(&change.added).await?
             }
         };
-        match needs_smarthost {
-            true => Err(ForwardingError::NoSmarthost.into()),
-            false => Ok(()),
+        if needs_smarthost {
+            Err(ForwardingError::NoSmarthost.into())
+        } else {
+            Ok(())
         }
     }
 

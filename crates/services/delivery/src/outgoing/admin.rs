@@ -152,10 +152,13 @@ impl Outbox {
             report: false,
             discard: true,
         };
-        let next = |rows: &dyn ReadRows| match read::is_outgoing_held(rows)? {
-            true => Ok(read::next_outgoing(rows, Route::Smarthost)?),
-            // It has been restored in the meantime, or is a team address that is still passing mail on.
-            false => Ok(None),
+        let next = |rows: &dyn ReadRows| {
+            if read::is_outgoing_held(rows)? {
+                Ok(read::next_outgoing(rows, Route::Smarthost)?)
+            } else {
+                // It has been restored in the meantime, or is a team address that is still passing mail on.
+                Ok(None)
+            }
         };
         while let Some(outgoing) = self.store.read_account(account, next).await? {
             self.remove(account, outgoing.number, removal).await?;
@@ -250,9 +253,10 @@ impl Outbox {
             }
             let group = self.store.group_of(account);
             let queue = AccountQueue { group, account };
-            let report = match removal.report && !outgoing.mail.sender.is_empty() {
-                true => self.report(queue, &outgoing, &statuses).await,
-                false => None,
+            let report = if removal.report && !outgoing.mail.sender.is_empty() {
+                self.report(queue, &outgoing, &statuses).await
+            } else {
+                None
             };
             // Otherwise the message would stay in Sent as if it had left. If another cluster has it too, it probably has.
             if report.is_none() && outgoing.mail.submission.is_some() && !self.is_shared(&outgoing).await {

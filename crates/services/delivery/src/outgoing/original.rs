@@ -112,9 +112,10 @@ fn without_return_path(bytes: Bytes) -> Bytes {
         let end = begin + field.raw().len();
         if field.name().eq_ignore_ascii_case(b"Return-Path") {
             let (before, behind) = (bytes.slice(..begin), bytes.slice(end..));
-            return match before.is_empty() {
-                true => behind,
-                false => [&*before, &*behind].concat().into(),
+            return if before.is_empty() {
+                behind
+            } else {
+                [&*before, &*behind].concat().into()
             };
         }
         begin = end;

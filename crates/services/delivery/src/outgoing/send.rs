@@ -115,9 +115,10 @@ impl Outbox {
         let mut connection = match connected {
             Ok(connection) => connection,
             Err(error) => {
-                return match self.give_up_overdue(router, queue).await {
-                    true => Ok(()),
-                    false => Err(SendFailure::Smarthost(error)),
+                return if self.give_up_overdue(router, queue).await {
+                    Ok(())
+                } else {
+                    Err(SendFailure::Smarthost(error))
                 };
             }
         };

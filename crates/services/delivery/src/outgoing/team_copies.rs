@@ -223,9 +223,10 @@ impl Outbox {
     /// Returns when an entry may be sent. External copies also wait for the budget of their team address.
     pub(super) fn due_within_budget(&self, queue: AccountQueue, outgoing: &Outgoing) -> Timestamp {
         let pause = self.store.copies_pause(queue.account);
-        match outgoing.mail.expansion == Some(Expansion::TeamRelayed) && !pause.is_zero() {
-            true => outgoing.due.max(self.store.steady_now().after(pause)),
-            false => outgoing.due,
+        if outgoing.mail.expansion == Some(Expansion::TeamRelayed) && !pause.is_zero() {
+            outgoing.due.max(self.store.steady_now().after(pause))
+        } else {
+            outgoing.due
         }
     }
 

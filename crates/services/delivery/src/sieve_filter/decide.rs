@@ -93,9 +93,10 @@ impl<'a> DecisionBuilder<'a> {
         }
         for remember in &outcome.remember {
             let memory = self.memory(remember);
-            match remember.is_reply {
-                true => self.decision.reply_records.push(memory),
-                false => self.decision.tracking_records.push(memory),
+            if remember.is_reply {
+                self.decision.reply_records.push(memory);
+            } else {
+                self.decision.tracking_records.push(memory);
             }
         }
         Ok(self.decision)
@@ -205,10 +206,11 @@ impl<'a> DecisionBuilder<'a> {
     }
 
     fn named_flags(&self, flags: &[String], known: &[Keyword]) -> NamedFlags {
-        match self.incoming.store.feature_level() >= FeatureLevel::POLICIES {
+        if self.incoming.store.feature_level() >= FeatureLevel::POLICIES {
             // The state machine knows which keywords are in use, and drops those that do not fit.
-            true => fitting_flags(flags, &[]),
-            false => fitting_flags(flags, known),
+            fitting_flags(flags, &[])
+        } else {
+            fitting_flags(flags, known)
         }
     }
 
@@ -305,9 +307,12 @@ impl<'a> DecisionBuilder<'a> {
         let source = self.source(&redirect.origin);
         self.decision.outgoing.push(OutgoingMail {
             fallback: Some(Box::new(Fallback { source, copy: None })),
-            reported: redirect.ret.map(|ret| match ret.eq_ignore_ascii_case("FULL") {
-                true => DsnReturn::Full,
-                false => DsnReturn::Headers,
+            reported: redirect.ret.map(|ret| {
+                if ret.eq_ignore_ascii_case("FULL") {
+                    DsnReturn::Full
+                } else {
+                    DsnReturn::Headers
+                }
             }),
             deliver_by: redirect.by.map(|by| DeliverBy {
                 time: self.time(by.time),

@@ -26,9 +26,10 @@ pub(super) fn effort(scripts: &[NamedScript], message: &[u8]) -> CallCost {
         let extensions = script.extensions();
         COSTLY.iter().any(|extension| extensions.has(*extension))
     });
-    match message.len() <= MESSAGE_BYTES_MAX && bytes <= SCRIPTS_BYTES_MAX && !is_costly {
-        true => CallCost::Short,
-        false => CallCost::Long,
+    if message.len() <= MESSAGE_BYTES_MAX && bytes <= SCRIPTS_BYTES_MAX && !is_costly {
+        CallCost::Short
+    } else {
+        CallCost::Long
     }
 }
 

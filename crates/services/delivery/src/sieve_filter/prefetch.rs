@@ -72,14 +72,13 @@ fn annotation_queries(all: bool) -> Vec<AnnotationQuery> {
         depth,
     };
     let everything = ["/private", "/shared"];
-    match all {
-        true => vec![
+    if all {
+        vec![
             query(AnnotationScope::Server, &everything, EntryDepth::All),
             query(AnnotationScope::Mailboxes, &everything, EntryDepth::All),
-        ],
-        false => {
-            let inbox = AnnotationScope::Mailbox(MailboxName::inbox());
-            vec![query(inbox, &[TIME_ZONE_ENTRY], EntryDepth::Entry)]
-        }
+        ]
+    } else {
+        let inbox = AnnotationScope::Mailbox(MailboxName::inbox());
+        vec![query(inbox, &[TIME_ZONE_ENTRY], EntryDepth::Entry)]
     }
 }

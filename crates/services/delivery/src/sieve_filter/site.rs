@@ -114,9 +114,10 @@ impl SiteScripts {
 impl Site {
     fn of(files: Files, (directory, options): (&Path, &Options), before: &Self) -> (Self, Vec<String>) {
         // If a directory cannot be read, the previous scripts and lists stay in use.
-        let (mut scripts, mut lists) = match files.contains_key(Path::new("")) {
-            true => (before.scripts.clone(), before.lists.clone()),
-            false => (BTreeMap::new(), BTreeMap::new()),
+        let (mut scripts, mut lists) = if files.contains_key(Path::new("")) {
+            (before.scripts.clone(), before.lists.clone())
+        } else {
+            (BTreeMap::new(), BTreeMap::new())
         };
         let mut diagnostics = Vec::new();
         for (path, content) in &files {
@@ -264,12 +265,13 @@ fn find(directory: &Path, below: &Path, files: &mut Files) -> io::Result<()> {
         }
         let is_list = list_name(&path).is_some();
         if is_list || has_extension(&path, EXTENSION) {
-            let content = match is_list || runs(&path) {
-                true => fs::read(&file).map_err(|error| error.to_string()),
-                false => Err(format!(
+            let content = if is_list || runs(&path) {
+                fs::read(&file).map_err(|error| error.to_string())
+            } else {
+                Err(format!(
                     "scripts are not loaded from here, only from {BEFORE}/, {AFTER}/, {GLOBAL}/, {IMAP}/ \
                      and {DOMAINS}/DOMAIN/{BEFORE}/ or {AFTER}/"
-                )),
+                ))
             };
             files.insert(path, content);
         }

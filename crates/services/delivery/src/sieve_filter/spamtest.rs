@@ -25,10 +25,9 @@ impl ScannerHeaders {
             // RFC 5235 §3.2: from 1 to 10.
             VerdictKind::Spam => Some(1 + self.scale(spam()?, 9)),
             VerdictKind::SpamPercent => Some(self.scale(spam()?, 100)),
-            VerdictKind::Virus => field(message, &self.virus_header).map(|text| match is_clean(&text) {
-                true => 1,
-                false => INFECTED,
-            }),
+            VerdictKind::Virus => {
+                field(message, &self.virus_header).map(|text| if is_clean(&text) { 1 } else { INFECTED })
+            }
         }
     }
 

@@ -31,12 +31,13 @@ impl SieveFilter {
             else {
                 continue;
             };
-            let script = match is_personal {
-                true => match owner.query(move |rows| Ok(read::script(rows, &name)?)).await? {
+            let script = if is_personal {
+                match owner.query(move |rows| Ok(read::script(rows, &name)?)).await? {
                     Some(content) => self.compile(owner.store, content).await?.ok(),
                     None => continue,
-                },
-                false => self.site.current().included(name.as_str()),
+                }
+            } else {
+                self.site.current().included(name.as_str())
             };
             let found = script
                 .as_ref()

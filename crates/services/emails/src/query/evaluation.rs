@@ -48,10 +48,12 @@ pub(super) struct ContentKeys {
 impl ContentKeys {
     pub(super) fn of(summary: &SummaryRef<'_>, sort: &[Comparator]) -> Self {
         let keys = summary.sort_keys();
-        let used = |property, key: &[u8]| match sort.iter().any(|comparator| comparator.property == property)
-        {
-            true => key.into(),
-            false => Box::default(),
+        let used = |property, key: &[u8]| {
+            if sort.iter().any(|comparator| comparator.property == property) {
+                key.into()
+            } else {
+                Box::default()
+            }
         };
         Self {
             sent: summary.sent_date().map(|date| date.unix_seconds),

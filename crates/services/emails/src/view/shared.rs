@@ -108,12 +108,12 @@ impl View {
         since: State,
     ) -> Option<impl Iterator<Item = (State, Change)>> {
         let log = &self.shared.as_ref()?.log;
-        let start = match since == self.header.states.of(of) {
-            true => log.len(),
+        let start = if since == self.header.states.of(of) {
+            log.len()
+        } else {
             // The same content may have been there before, and any of those moments will do.
-            false => log
-                .iter()
-                .rposition(|(before, change, _)| (change.of, *before) == (of, since))?,
+            log.iter()
+                .rposition(|(before, change, _)| (change.of, *before) == (of, since))?
         };
         Some(log.range(start..).map(|(_, change, after)| (*after, *change)))
     }

@@ -131,13 +131,14 @@ impl View {
             if !removed.is_empty() {
                 members.retain(|id| !removed.contains(id));
             }
-            let kind = match members.is_empty() {
-                true => self
-                    .threads
+            let kind = if members.is_empty() {
+                self.threads
                     .remove(&thread)
-                    .map_or(ChangeKind::Updated, |_| ChangeKind::Destroyed),
-                false if has_existed => ChangeKind::Updated,
-                false => ChangeKind::Created,
+                    .map_or(ChangeKind::Updated, |_| ChangeKind::Destroyed)
+            } else if has_existed {
+                ChangeKind::Updated
+            } else {
+                ChangeKind::Created
             };
             update
                 .changes

@@ -92,9 +92,10 @@ impl Untracked<'_> {
                 .filter(|(_, local)| self.contents.contains_key(local))
         };
         let samples = samples(&comparable(&self.uids, self.listed, self.contents));
-        let is_same_source = match samples.is_empty() {
-            true => self.seen.is_some(),
-            false => compare((account, mailbox), source, &samples).await?.equal == samples.len(),
+        let is_same_source = if samples.is_empty() {
+            self.seen.is_some()
+        } else {
+            compare((account, mailbox), source, &samples).await?.equal == samples.len()
         };
         if !is_same_source {
             return Ok(None);

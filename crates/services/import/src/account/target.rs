@@ -194,9 +194,10 @@ impl Target for AccountTarget {
             ))
         };
         let Some(origins) = context.origins.get(name) else {
-            return Ok(match context.mailboxes.contains_key(name) {
-                true => kept("there is no record of which messages this source brought"),
-                false => Outcome::default(),
+            return Ok(if context.mailboxes.contains_key(name) {
+                kept("there is no record of which messages this source brought")
+            } else {
+                Outcome::default()
             });
         };
         if let Some(obstacle) = context.removal_obstacle() {

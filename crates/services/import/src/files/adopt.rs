@@ -156,9 +156,10 @@ async fn compare(exported: &Exported, reader: &mut dyn Reader) -> Result<(UidSet
         .map(|next| UidSet::range(next, Uid::MAX));
     let (mut equal, mut different) = (UidSet::new(), uids.intersection(&unassigned.unwrap_or_default()));
     read_each(reader, &uids, |uid, bytes| {
-        match exported.messages.get(&uid) == Some(&fingerprint(bytes)) {
-            true => equal.insert(uid),
-            false => different.insert(uid),
+        if exported.messages.get(&uid) == Some(&fingerprint(bytes)) {
+            equal.insert(uid)
+        } else {
+            different.insert(uid)
         }
     })
     .await?;
@@ -198,9 +199,10 @@ fn holds_no_mail(directory: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let found = entry.metadata()?;
-        let is_harmless = match found.is_dir() {
-            true => holds_no_mail(&entry.path())?,
-            false => found.len() == 0 || walk::matches(entry.file_name().as_encoded_bytes(), METADATA),
+        let is_harmless = if found.is_dir() {
+            holds_no_mail(&entry.path())?
+        } else {
+            found.len() == 0 || walk::matches(entry.file_name().as_encoded_bytes(), METADATA)
         };
         if !is_harmless {
             return Ok(false);

@@ -41,9 +41,10 @@ impl Layout {
                 let dotted = self.storage_name(name);
                 let is_reserved =
                     matches(dotted.as_bytes(), "facteur-* dovecot.* sieve") || is_substitute(&dotted);
-                match is_reserved || dotted.len() > NAME_BYTES_MAX {
-                    true => format!(".{}", substitute(name.as_str())),
-                    false => format!(".{dotted}"),
+                if is_reserved || dotted.len() > NAME_BYTES_MAX {
+                    format!(".{}", substitute(name.as_str()))
+                } else {
+                    format!(".{dotted}")
                 }
             }
             Self::NestedMaildir => escaped("cur new tmp sieve").join("/"),

@@ -19,9 +19,10 @@ pub(crate) fn file_name_unless(name: &str, is_reserved: bool) -> String {
     let is_plain = (1..=NAME_BYTES_MAX).contains(&name.len())
         && !name.starts_with('.')
         && !name.contains(|c: char| c == '/' || c.is_control());
-    match is_plain && !is_reserved && !is_substitute(name) {
-        true => name.to_owned(),
-        false => substitute(name),
+    if is_plain && !is_reserved && !is_substitute(name) {
+        name.to_owned()
+    } else {
+        substitute(name)
     }
 }
 

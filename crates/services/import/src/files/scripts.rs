@@ -231,10 +231,11 @@ impl Finder<'_> {
 }
 
 fn read_script(path: &Path) -> io::Result<Bytes> {
-    match walk::metadata(path)?.len() > SCRIPT_BYTES_MAX {
-        true => Err(io::Error::other(format!(
+    if walk::metadata(path)?.len() > SCRIPT_BYTES_MAX {
+        Err(io::Error::other(format!(
             "the script is larger than {SCRIPT_BYTES_MAX} bytes"
-        ))),
-        false => walk::read(path).map(Bytes::from),
+        )))
+    } else {
+        walk::read(path).map(Bytes::from)
     }
 }

@@ -152,10 +152,11 @@ impl Walk {
             if self.recognize(&entry) {
                 continue;
             }
-            match entry.is_dir && self.handled.iter().any(|path| path.starts_with(&entry.path)) {
-                true => self.skip_rest(&entry.path, reason),
-                false if entry.is_dir && self.list(&entry.path).is_empty() => {}
-                false => self.skip(&entry.path, reason),
+            if entry.is_dir && self.handled.iter().any(|path| path.starts_with(&entry.path)) {
+                self.skip_rest(&entry.path, reason);
+            } else if entry.is_dir && self.list(&entry.path).is_empty() {
+            } else {
+                self.skip(&entry.path, reason);
             }
         }
     }
@@ -206,11 +207,12 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     }
     let broken = |error| io::Error::other(format!("failed to follow the symbolic link: {error}"));
     let target = fs::metadata(path).map_err(broken)?;
-    match link.uid() == 0 || link.uid() == target.uid() {
-        true => Ok(target),
-        false => Err(io::Error::other(
+    if link.uid() == 0 || link.uid() == target.uid() {
+        Ok(target)
+    } else {
+        Err(io::Error::other(
             "the symbolic link was not followed: its target belongs to another user",
-        )),
+        ))
     }
 }
 

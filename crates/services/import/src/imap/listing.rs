@@ -88,9 +88,12 @@ impl Namespaces {
 
     /// Returns the shared namespaces, longest prefix first.
     fn roots(&self, separator: char) -> Roots {
-        let root = |prefix| match self.public.contains(prefix) {
-            true => PUBLIC_FOLDERS,
-            false => OTHER_USERS,
+        let root = |prefix| {
+            if self.public.contains(prefix) {
+                PUBLIC_FOLDERS
+            } else {
+                OTHER_USERS
+            }
         };
         let roots = self.others.iter();
         let mut roots: Roots = roots

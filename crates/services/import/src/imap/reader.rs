@@ -69,9 +69,10 @@ impl MailboxReader {
         let mut connection = pool.take().await?;
         // Courier does not persist a mailbox's UIDVALIDITY on EXAMINE.
         let select = Command::new("SELECT").string(&mailbox.location);
-        let select = match connection.offers("CONDSTORE") && !connection.offers("QRESYNC") {
-            true => select.words("(CONDSTORE)"),
-            false => select,
+        let select = if connection.offers("CONDSTORE") && !connection.offers("QRESYNC") {
+            select.words("(CONDSTORE)")
+        } else {
+            select
         };
         let response = connection.run(select).await?;
         let is_gmail_archive =

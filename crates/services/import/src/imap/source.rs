@@ -111,9 +111,10 @@ impl Source for ImapSource {
     }
 
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
-        let uidls = match mailbox.name.is_inbox() {
-            true => &self.options.uidls,
-            false => &Uidls::Discarded,
+        let uidls = if mailbox.name.is_inbox() {
+            &self.options.uidls
+        } else {
+            &Uidls::Discarded
         };
         let reader = MailboxReader::open(Arc::clone(&self.pool), mailbox, uidls).await?;
         Ok(Box::new(reader))
@@ -123,28 +124,29 @@ impl Source for ImapSource {
 /// Lists the mailboxes and subscriptions.
 async fn tree(connection: &mut Connection) -> Result<Tree, ImportError> {
     let has_special_use = connection.offers("SPECIAL-USE") && connection.offers("LIST-EXTENDED");
-    let words = match has_special_use {
-        true => "\"\" \"*\" RETURN (SPECIAL-USE)",
-        false => "\"\" \"*\"",
+    let words = if has_special_use {
+        "\"\" \"*\" RETURN (SPECIAL-USE)"
+    } else {
+        "\"\" \"*\""
     };
     let response = connection.run(Command::new("LIST").words(words)).await?;
     let listed: Vec<Listed> = response.named("LIST").filter_map(Listed::of).collect();
     let response = connection.run(Command::new("LSUB").words("\"\" \"*\"")).await?;
     let subscribed: Vec<Listed> = response.named("LSUB").filter_map(Listed::of).collect();
-    let namespaces = match connection.offers("NAMESPACE") {
-        true => {
-            let response = connection.run(Command::new("NAMESPACE")).await?;
-            response
-                .named("NAMESPACE")
-                .next()
-                .map(Namespaces::of)
-                .unwrap_or_default()
-        }
-        false => Namespaces::guessed(&listed),
+    let namespaces = if connection.offers("NAMESPACE") {
+        let response = connection.run(Command::new("NAMESPACE")).await?;
+        response
+            .named("NAMESPACE")
+            .next()
+            .map(Namespaces::of)
+            .unwrap_or_default()
+    } else {
+        Namespaces::guessed(&listed)
     };
-    let namespaces = match connection.offers("X-GM-EXT-1") {
-        true => namespaces.with(&GMAIL),
-        false => namespaces,
+    let namespaces = if connection.offers("X-GM-EXT-1") {
+        namespaces.with(&GMAIL)
+    } else {
+        namespaces
     };
     Ok(Tree::of(&namespaces, listed, &subscribed))
 }

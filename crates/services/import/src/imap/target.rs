@@ -76,9 +76,10 @@ impl ImapTarget {
             .await?;
         let delimiter = namespace.delimiter.map_or(SEPARATOR, char::from);
         let alias = self.alias(name, delimiter)?;
-        let why = match delimiter != SEPARATOR && name.as_str().contains(delimiter) {
-            true => format!("`{delimiter}` separates levels at the target"),
-            false => "another mailbox was exported under its name".to_owned(),
+        let why = if delimiter != SEPARATOR && name.as_str().contains(delimiter) {
+            format!("`{delimiter}` separates levels at the target")
+        } else {
+            "another mailbox was exported under its name".to_owned()
         };
         let finding =
             (alias != name.as_str()).then(|| Finding::changed(name, format!("exported as {alias}: {why}")));

@@ -239,9 +239,10 @@ impl MailboxFiles for MaildirFiles {
     fn finish(&mut self, uid_next: Option<Uid>) -> io::Result<()> {
         let (path, text) = (self.folder.join(UIDLIST), self.uidlist_text(uid_next));
         self.uidlist = None;
-        match fs::read(&path)? == text.as_bytes() {
-            true => Ok(()),
-            false => replace(&path, text.as_bytes()),
+        if fs::read(&path)? == text.as_bytes() {
+            Ok(())
+        } else {
+            replace(&path, text.as_bytes())
         }
     }
 

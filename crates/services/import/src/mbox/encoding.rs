@@ -156,9 +156,10 @@ impl Encoding {
             message.extend_from_slice(field.unwrap_or_else(|| unquoted(line)));
         }
         message.pop_if(|last| self.is_unterminated && *last == b'\n');
-        match self.is_raw {
-            true => message.into(),
-            false => with_crlf(message),
+        if self.is_raw {
+            message.into()
+        } else {
+            with_crlf(message)
         }
     }
 }

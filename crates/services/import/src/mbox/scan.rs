@@ -416,9 +416,10 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
         }
         let following = self.following()?;
         let is_usual = from.date.is_some() || (from.sender == style.sender && style.date.is_none());
-        let needed = match is_usual && from.is_well_formed() {
-            true if follows_blank => Following::Field,
-            true | false => Following::Header,
+        let needed = if is_usual && from.is_well_formed() && follows_blank {
+            Following::Field
+        } else {
+            Following::Header
         };
         let is_separator = following >= needed && (follows_blank || from.is_well_formed());
         match (is_separator, following) {

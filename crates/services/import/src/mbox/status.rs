@@ -252,9 +252,10 @@ impl<'h> Fields<'h> {
         }
         let is_gmail = |field: &HeaderField<'_>| is_one_of(field.name(), &["x-gm-thrid", "x-gmail-labels"]);
         let is_refiled = ["status", "x-uid"].iter().any(|name| self.first(name).is_some());
-        match matches!(sender, Sender::Gmail(_)) || (fields().next().is_some_and(is_gmail) && !is_refiled) {
-            true => Writer::Takeout(self.first("x-gmail-labels")),
-            false => Writer::Unix,
+        if matches!(sender, Sender::Gmail(_)) || (fields().next().is_some_and(is_gmail) && !is_refiled) {
+            Writer::Takeout(self.first("x-gmail-labels"))
+        } else {
+            Writer::Unix
         }
     }
 }

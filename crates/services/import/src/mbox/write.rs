@@ -208,9 +208,10 @@ impl MailboxFiles for MboxFile {
             for (uid, message) in &self.messages {
                 encode(file, &self.load(*uid, message)?, base.take().as_deref())?;
             }
-            match Some(fs::metadata(&self.path)?.len()) == self.old.as_ref().map(|(_, size)| *size) {
-                true => file.flush(),
-                false => Err(concurrent_change_error()),
+            if Some(fs::metadata(&self.path)?.len()) == self.old.as_ref().map(|(_, size)| *size) {
+                file.flush()
+            } else {
+                Err(concurrent_change_error())
             }
         })
     }

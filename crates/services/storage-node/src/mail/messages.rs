@@ -45,20 +45,20 @@ pub(super) fn stream(
     } = wanted;
     let caller = wanted.caller.clone();
     let records = records_of(store.clone(), wanted);
-    let batches = match parts.summary {
-        true => with_summaries(store.clone(), (group, caller.owner), mailbox, records).boxed(),
-        false => records
+    let batches = if parts.summary {
+        with_summaries(store.clone(), (group, caller.owner), mailbox, records).boxed()
+    } else {
+        records
             .map_ok(|batch| batch.into_iter().map(without_summary).collect())
-            .boxed(),
+            .boxed()
     };
-    let batches = match parts.uidl {
-        true => {
-            let (store, location) = (store.clone(), (caller.owner, mailbox));
-            batches
-                .and_then(move |batch| with_uidls(store.clone(), location, batch))
-                .boxed()
-        }
-        false => batches,
+    let batches = if parts.uidl {
+        let (store, location) = (store.clone(), (caller.owner, mailbox));
+        batches
+            .and_then(move |batch| with_uidls(store.clone(), location, batch))
+            .boxed()
+    } else {
+        batches
     };
     let signed = batches.map_ok(move |mut batch| {
         if parts.ticket {

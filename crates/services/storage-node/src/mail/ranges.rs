@@ -98,9 +98,10 @@ pub(super) fn content_of(
     });
     let located = located.collect::<Result<_, StoreError>>()?;
     let policy = Policy {
-        on_missing: match ticket.reads_bucket {
-            true => OnMissing::ReadBucket,
-            false => OnMissing::Report,
+        on_missing: if ticket.reads_bucket {
+            OnMissing::ReadBucket
+        } else {
+            OnMissing::Report
         },
         accepts_packed: ticket.accepts_packed,
     };
@@ -148,9 +149,10 @@ pub(super) async fn local_content(
 /// A single chunk is too short to be worth reading concurrently with other work.
 fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
     let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
-    match total_bytes <= u64::from(CHUNK_BYTES) {
-        true => CallCost::Short,
-        false => CallCost::Long,
+    if total_bytes <= u64::from(CHUNK_BYTES) {
+        CallCost::Short
+    } else {
+        CallCost::Long
     }
 }
 
@@ -224,11 +226,12 @@ fn read_all(
             .and_then(|part| part.message);
         let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
             && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
-        match is_outdated {
-            true => read_portion(store.clone(), owner, parts, how)
+        if is_outdated {
+            read_portion(store.clone(), owner, parts, how)
                 .boxed()
-                .left_future(),
-            false => std::future::ready(chunks).right_future(),
+                .left_future()
+        } else {
+            std::future::ready(chunks).right_future()
         }
     };
     let read = ahead

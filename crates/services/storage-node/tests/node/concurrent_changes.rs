@@ -278,9 +278,10 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
             .expect("a limit");
             let mut session = session_of(&world, &format!("one@{name}"), MASTER).await;
             let raise = async {
-                match is_by_imap {
-                    true => set_quota(&mut session).await,
-                    false => after(10, Change::Storage(8_000), ids[0]).await,
+                if is_by_imap {
+                    set_quota(&mut session).await
+                } else {
+                    after(10, Change::Storage(8_000), ids[0]).await
                 }
             };
             let (raised, changed, _) = tokio::join!(

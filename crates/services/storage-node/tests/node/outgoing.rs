@@ -55,9 +55,10 @@ struct State {
 #[async_trait]
 impl Smarthost for FakeSmarthost {
     async fn connect(&self) -> Result<Box<dyn Connection>, SmarthostError> {
-        match self.0.lock().is_unreachable {
-            true => Err(io::Error::from(io::ErrorKind::ConnectionRefused).into()),
-            false => Ok(Box::new(self.clone())),
+        if self.0.lock().is_unreachable {
+            Err(io::Error::from(io::ErrorKind::ConnectionRefused).into())
+        } else {
+            Ok(Box::new(self.clone()))
         }
     }
 }

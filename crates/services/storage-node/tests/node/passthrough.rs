@@ -174,9 +174,10 @@ struct FakeBackend(Mutex<Vec<(Vec<EnvelopeAddress>, Vec<u8>)>>);
 #[async_trait]
 impl BackendDelivery for FakeBackend {
     async fn check(&self, _: &BackendServer, address: &EnvelopeAddress) -> Result<(), RecipientRefusal> {
-        match address.as_str().starts_with("nobody") {
-            true => Err(RecipientRefusal::Unknown),
-            false => Ok(()),
+        if address.as_str().starts_with("nobody") {
+            Err(RecipientRefusal::Unknown)
+        } else {
+            Ok(())
         }
     }
 

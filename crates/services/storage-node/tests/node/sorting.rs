@@ -118,9 +118,10 @@ async fn some(session: &Session, random: &mut Random, percent: u64) -> UidSet {
     let all = everything(session, "INBOX").await.changed;
     let some = all.iter().map(|state| state.uid);
     let some: UidSet = some.filter(|_| random.chance(percent)).collect();
-    match some.is_empty() {
-        true => all.first().map(|state| state.uid).into_iter().collect(),
-        false => some,
+    if some.is_empty() {
+        all.first().map(|state| state.uid).into_iter().collect()
+    } else {
+        some
     }
 }
 

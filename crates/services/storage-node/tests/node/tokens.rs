@@ -71,9 +71,10 @@ async fn token_is_bound_to_account_and_presenter() {
         // An authenticated caller without rights in the account gets a permission error.
         let is_genuine =
             caller.actor == own.actor && own.token == caller.token && caller.presenter == own.presenter;
-        let denied = match is_genuine && caller.session == own.session {
-            true => Some(StoreError::Rejected(Rejection::NotPermitted)),
-            false => refused.clone(),
+        let denied = if is_genuine && caller.session == own.session {
+            Some(StoreError::Rejected(Rejection::NotPermitted))
+        } else {
+            refused.clone()
         };
         assert_eq!(router.quota(caller).await.err(), denied);
         let unseen = Some(StoreError::Rejected(Rejection::NoSuchMailbox));

@@ -164,10 +164,11 @@ pub(super) fn read_entries(page: &[u8], is_wanted: impl Fn(&Key) -> bool) -> Opt
     while !reader.is_empty() {
         let (key, len) = (read_key(&mut reader)?, reader.varint()?);
         let value = reader.bytes(len.try_into().ok()?)?;
-        match is_wanted(&key) {
-            true if value.is_empty() => entries.push((key, None)),
-            true => entries.push((key, Some(Blob::decode(&mut Reader::new(value))?))),
-            false => (),
+        if !is_wanted(&key) {
+        } else if value.is_empty() {
+            entries.push((key, None));
+        } else {
+            entries.push((key, Some(Blob::decode(&mut Reader::new(value))?)));
         }
     }
     Some(entries)

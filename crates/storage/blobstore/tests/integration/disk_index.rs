@@ -117,18 +117,20 @@ fn no_live_blob_is_lost_or_swept_after_a_crash_at_any_write() {
     assert!(!runs(&dry).is_empty());
     for (step, is_killed) in (1..=dry.step_count()).flat_map(|step| [(step, true), (step, false)]) {
         let (disk, mut live) = (SimDisk::new(step), Live::new());
-        match is_killed {
-            true => disk.kill_after(step),
-            false => disk.cut_power_after(step),
+        if is_killed {
+            disk.kill_after(step);
+        } else {
+            disk.cut_power_after(step);
         }
         let ended = workload(&disk, &mut live);
         assert!(matches!(
             ended,
             Ok(()) | Err(Error::Poisoned { .. } | Error::Disk { .. })
         ));
-        match is_killed {
-            true => disk.restart(),
-            false => disk.crash(),
+        if is_killed {
+            disk.restart();
+        } else {
+            disk.crash();
         }
         let what = format!("step {step}, killed {is_killed}");
         let (store, report) = open_with_report(&disk, options());

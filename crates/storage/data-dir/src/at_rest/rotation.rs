@@ -198,9 +198,10 @@ impl KeyRotation {
         let renewed = self.step(move |this| {
             let disk = &this.encryption.disk;
             let space = this.reserves.space(disk, &file.path.parent())?;
-            match space.free_bytes < space.reserve_bytes.saturating_add(file.bytes) {
-                true => Ok(false),
-                false => disk.reencrypt(&file.path).map(|()| true),
+            if space.free_bytes < space.reserve_bytes.saturating_add(file.bytes) {
+                Ok(false)
+            } else {
+                disk.reencrypt(&file.path).map(|()| true)
             }
         });
         match renewed.await? {

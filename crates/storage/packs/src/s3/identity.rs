@@ -65,11 +65,14 @@ impl fmt::Debug for S3Credentials {
 
 impl S3Identity {
     pub(super) fn provider(&self, location: &S3Location) -> Result<AwsCredentialProvider> {
-        let builder = |url: &str, route| match is_url(url) {
-            true => Ok(location.builder(Transport::new(location, route)?)),
-            false => Err(Error::InvalidDestination(
-                "the S3 credentials endpoint is not a valid URL",
-            )),
+        let builder = |url: &str, route| {
+            if is_url(url) {
+                Ok(location.builder(Transport::new(location, route)?))
+            } else {
+                Err(Error::InvalidDestination(
+                    "the S3 credentials endpoint is not a valid URL",
+                ))
+            }
         };
         let builder = match self {
             Self::AccessKey(key) => {
@@ -113,10 +116,11 @@ impl S3Identity {
 /// The content of the file is sent as a header, unchanged.
 fn check_authorization_token(file: &Path) -> Result<()> {
     let token = std::fs::read_to_string(file).map_err(|source| Error::io(file, source))?;
-    match is_header_value(&token) {
-        true => Ok(()),
-        false => Err(Error::InvalidDestination(
+    if is_header_value(&token) {
+        Ok(())
+    } else {
+        Err(Error::InvalidDestination(
             "the container authorization token file contains a line break or another control character",
-        )),
+        ))
     }
 }

@@ -135,9 +135,12 @@ impl HttpService for Transport {
             .signed(HttpRequest::from_parts(head, body.clone().into()))
             .await?;
         let progress = Arc::new(Notify::new());
-        let request = request.map(|_| match body.len() > CHUNK_BYTES {
-            true => reqwest::Body::wrap_stream(chunks(body, Arc::clone(&progress)).map(Ok::<_, Infallible>)),
-            false => body.into(),
+        let request = request.map(|_| {
+            if body.len() > CHUNK_BYTES {
+                reqwest::Body::wrap_stream(chunks(body, Arc::clone(&progress)).map(Ok::<_, Infallible>))
+            } else {
+                body.into()
+            }
         });
         let sending = self.client.execute(request.try_into().map_err(http_error)?);
         let response = while_progressing(sending, &progress, self.stall_timeout).await?;

@@ -48,9 +48,10 @@ impl Collector {
         // Otherwise a mistyped port would become the default one.
         let uri = endpoint.uri();
         let has_port = uri.authority().map(http::uri::Authority::as_str) != uri.host();
-        match has_port && uri.port().is_none() {
-            true => Err(Error::CollectorUrl),
-            false => Ok(endpoint),
+        if has_port && uri.port().is_none() {
+            Err(Error::CollectorUrl)
+        } else {
+            Ok(endpoint)
         }
     }
 

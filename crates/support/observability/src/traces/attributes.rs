@@ -45,9 +45,10 @@ impl Attributes {
 
     fn set(&mut self, field: &Field, value: impl FnOnce() -> Value) {
         let name = field.name();
-        let is_kept = match self.is_for_log {
-            true => matches!(name, "command" | "method" | "account" | "error.type" | "outcome"),
-            false => !is_private(name) || self.mail_addresses && ADDRESS_FIELDS.contains(&name),
+        let is_kept = if self.is_for_log {
+            matches!(name, "command" | "method" | "account" | "error.type" | "outcome")
+        } else {
+            !is_private(name) || self.mail_addresses && ADDRESS_FIELDS.contains(&name)
         };
         if is_kept {
             self.pairs.retain(|pair| pair.key.as_str() != name);

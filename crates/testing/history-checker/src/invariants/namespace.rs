@@ -154,10 +154,12 @@ fn effect(record: &Record) -> Option<(Effect, bool)> {
         }
         _ => return None,
     };
-    match record.may_have_effect() {
-        true => Some((effect, names)),
-        false if record.outcome == Outcome::No && names => Some((Effect::Refused(Box::new(effect)), names)),
-        false => None,
+    if record.may_have_effect() {
+        Some((effect, names))
+    } else if record.outcome == Outcome::No && names {
+        Some((Effect::Refused(Box::new(effect)), names))
+    } else {
+        None
     }
 }
 

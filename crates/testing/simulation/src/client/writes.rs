@@ -230,9 +230,10 @@ impl Client {
     pub(super) async fn rename(&mut self) {
         let (from, to) = (self.name(), self.name());
         // The leader would make this conversion, and the model must see the command that is applied.
-        let command = match from.is_inbox() {
-            true => MailboxCommand::MoveInbox { to },
-            false => MailboxCommand::Rename { from, to },
+        let command = if from.is_inbox() {
+            MailboxCommand::MoveInbox { to }
+        } else {
+            MailboxCommand::Rename { from, to }
         };
         self.change_mailboxes(command).await;
     }

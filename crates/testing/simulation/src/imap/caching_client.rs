@@ -105,11 +105,12 @@ impl CachingClient {
         let all = self.run("UID FETCH 1:* (FLAGS)").await.ok_or("failed to fetch")?;
         let stored: BTreeMap<_, _> = all.iter().filter_map(flags_of).collect();
         let log = std::mem::take(&mut self.log).join("\n");
-        match cached == stored {
-            true => Ok(()),
-            false => Err(format!(
+        if cached == stored {
+            Ok(())
+        } else {
+            Err(format!(
                 "{log}\nthe cache has {cached:?}\nthe server has {stored:?}"
-            )),
+            ))
         }
     }
 
@@ -216,9 +217,10 @@ impl CachingClient {
             "ENABLE CONDSTORE"
         })
         .await?;
-        let select = match uses_qresync && since > 0 {
-            true => format!("SELECT {mailbox} (QRESYNC ({validity} {since}))"),
-            false => format!("SELECT {mailbox}"),
+        let select = if uses_qresync && since > 0 {
+            format!("SELECT {mailbox} (QRESYNC ({validity} {since}))")
+        } else {
+            format!("SELECT {mailbox}")
         };
         let selected = self.run(&select).await?;
         self.cache.validity = selected

@@ -276,9 +276,10 @@ impl ImapClient {
             let Some(token) = facts.token_at(&from) else {
                 continue;
             };
-            let recorded = match copies {
-                true => facts.acknowledged(&token, to),
-                false => facts.observed(to, &token),
+            let recorded = if copies {
+                facts.acknowledged(&token, to)
+            } else {
+                facts.observed(to, &token)
             };
             drop(facts);
             connection.require(recorded);

@@ -114,11 +114,12 @@ impl MailFacts {
             .named
             .entry(location.clone())
             .or_insert_with(|| token.to_owned());
-        match known == token {
-            true => Ok(()),
-            false => Err(format!(
+        if known == token {
+            Ok(())
+        } else {
+            Err(format!(
                 "{location:?} identifies {token}, but earlier identified {known}"
-            )),
+            ))
         }
     }
 
@@ -130,12 +131,13 @@ impl MailFacts {
         let Some(sent) = self.sent.get(token) else {
             return Err(format!("{token} was never sent"));
         };
-        match sent.content == BlobId::of(bytes) {
-            true => Ok(()),
-            false => Err(format!(
+        if sent.content == BlobId::of(bytes) {
+            Ok(())
+        } else {
+            Err(format!(
                 "{token} differs from what was sent: {} bytes",
                 bytes.len()
-            )),
+            ))
         }
     }
 
@@ -145,11 +147,12 @@ impl MailFacts {
     /// Fails if it changed (docs/internals/invariants.md, 5).
     pub fn uid_validity(&mut self, mailbox: &'static str, validity: u32) -> Result<(), String> {
         let known = *self.uid_validity.entry(mailbox).or_insert(validity);
-        match known == validity {
-            true => Ok(()),
-            false => Err(format!(
+        if known == validity {
+            Ok(())
+        } else {
+            Err(format!(
                 "UIDVALIDITY of {mailbox} changed from {known} to {validity}"
-            )),
+            ))
         }
     }
 

@@ -90,9 +90,10 @@ impl SessionView {
         }
         *entry = Some(uid);
         let known = self.known();
-        match known.windows(2).all(|pair| pair.first() < pair.last()) {
-            true => Ok(()),
-            false => Err(format!("UIDs do not ascend with sequence numbers: {known:?}")),
+        if known.windows(2).all(|pair| pair.first() < pair.last()) {
+            Ok(())
+        } else {
+            Err(format!("UIDs do not ascend with sequence numbers: {known:?}"))
         }
     }
 }

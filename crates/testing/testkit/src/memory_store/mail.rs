@@ -185,11 +185,11 @@ impl Mail for MemoryStore {
             return Ok(None);
         };
         let kind = RefreshKind::of(mailbox, ModSeq::ZERO);
-        let summary = match known.is_virtual {
-            true => self
-                .refresh_virtual(caller, known.id, kind)
-                .and_then(|()| read_current())?,
-            false => summary,
+        let summary = if known.is_virtual {
+            self.refresh_virtual(caller, known.id, kind)
+                .and_then(|()| read_current())?
+        } else {
+            summary
         };
         if let Some(summary) = &summary {
             self.record_open(caller, &summary.mailbox, kind);
@@ -236,11 +236,11 @@ impl Mail for MemoryStore {
         };
         let changes = read_current()?;
         let kind = RefreshKind::of(mailbox, since);
-        let changes = match changes.mailbox.is_virtual {
-            true => self
-                .refresh_virtual(caller, changes.mailbox.id, kind)
-                .and_then(|()| read_current())?,
-            false => changes,
+        let changes = if changes.mailbox.is_virtual {
+            self.refresh_virtual(caller, changes.mailbox.id, kind)
+                .and_then(|()| read_current())?
+        } else {
+            changes
         };
         self.record_open(caller, &changes.mailbox, kind);
         Ok(changes)
@@ -296,9 +296,10 @@ impl Mail for MemoryStore {
         self.query_rows(caller, |state, rows| {
             let records = read::messages(rows, mailbox, &uids, usize::MAX).map_err(internal)?;
             let summary = |blob: &BlobId| state.summaries.get(blob).filter(|_| parts.summary).cloned();
-            let mut uidls = match parts.uidl {
-                true => read::uidls(rows, mailbox, &uids).map_err(internal)?,
-                false => BTreeMap::new(),
+            let mut uidls = if parts.uidl {
+                read::uidls(rows, mailbox, &uids).map_err(internal)?
+            } else {
+                BTreeMap::new()
             };
             let answers = records.into_iter().map(|record| FetchedMessage {
                 summary: summary(&record.blob),

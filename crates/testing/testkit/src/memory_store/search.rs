@@ -67,9 +67,12 @@ pub(super) fn run<'a>(
     }
     // Stable sorts from the last criterion to the first, so that later criteria break ties.
     for (index, criterion) in program.order.iter().enumerate().rev() {
-        found.sort_by(|(_, one, _), (_, other, _)| match criterion.reverse {
-            true => other.get(index).cmp(&one.get(index)),
-            false => one.get(index).cmp(&other.get(index)),
+        found.sort_by(|(_, one, _), (_, other, _)| {
+            if criterion.reverse {
+                other.get(index).cmp(&one.get(index))
+            } else {
+                one.get(index).cmp(&other.get(index))
+            }
         });
     }
     if program.relevancy {

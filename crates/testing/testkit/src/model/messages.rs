@@ -139,9 +139,10 @@ impl AccountModel {
                 FlagOperation::Remove => (message.flags.without(flags.system), &message.keywords - &words),
                 FlagOperation::ReplaceWithin(rights) => {
                     let others = message.flags.without(rights.changeable_flags());
-                    let keywords = match rights.contains(Rights::WRITE) {
-                        true => words.clone(),
-                        false => &message.keywords | &words,
+                    let keywords = if rights.contains(Rights::WRITE) {
+                        words.clone()
+                    } else {
+                        &message.keywords | &words
                     };
                     (others.with(flags.system), keywords)
                 }

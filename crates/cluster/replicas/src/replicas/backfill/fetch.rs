@@ -70,9 +70,10 @@ impl Replicas {
             );
         }
         let (left, now) = (fill.missing.len(), Instant::now());
-        fill.failed_passes = match left > 0 && left == wanted {
-            true => fill.failed_passes.saturating_add(1),
-            false => 0,
+        fill.failed_passes = if left > 0 && left == wanted {
+            fill.failed_passes.saturating_add(1)
+        } else {
+            0
         };
         if fill.failed_passes == 1 {
             tracing::warn!(

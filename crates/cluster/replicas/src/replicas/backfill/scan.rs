@@ -83,9 +83,10 @@ impl Replicas {
             accounts.extend(&fill.owners);
         }
         let suspected = accounts.len();
-        let foreign = match accounts.is_empty() {
-            true => BTreeSet::new(),
-            false => self.foreign_slots(group).await?,
+        let foreign = if accounts.is_empty() {
+            BTreeSet::new()
+        } else {
+            self.foreign_slots(group).await?
         };
         if group.votes() || is_standby {
             accounts.retain(|account| !foreign.contains(&account.slot()));

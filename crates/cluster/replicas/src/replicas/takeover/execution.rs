@@ -102,11 +102,12 @@ impl Replicas {
             recovered = self.recover(replica, GapPolicy::Refuse).await;
         }
         recovered?;
-        match self.inner.groups.force_single_voter(replica.1, term_min).await? {
-            true => Ok(()),
-            false => Err(Error::Failed {
+        if self.inner.groups.force_single_voter(replica.1, term_min).await? {
+            Ok(())
+        } else {
+            Err(Error::Failed {
                 detail: "the standby that was to take over is empty".to_owned(),
-            }),
+            })
         }
     }
 

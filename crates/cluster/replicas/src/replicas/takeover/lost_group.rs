@@ -19,11 +19,12 @@ impl Replicas {
     /// Fails unless a group may serve. An empty one would deny that its accounts exist.
     pub(crate) async fn check_serves(&self, group: GroupId) -> Result<(), StoreError> {
         self.confirm_history(group).await?;
-        match self.is_lost(group) {
-            true => Err(StoreError::unavailable(
+        if self.is_lost(group) {
+            Err(StoreError::unavailable(
                 "the group is being restored from the backup",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -86,10 +86,11 @@ pub(super) async fn receive(
     let may_reorder = |batch: &Batch| {
         batch.destination.2.is_none() && batch.messages.iter().all(|message| message.uid.is_some())
     };
-    let concurrency = match first.as_ref().is_some_and(may_reorder) {
-        true => CONCURRENT_BATCHES_MAX,
+    let concurrency = if first.as_ref().is_some_and(may_reorder) {
+        CONCURRENT_BATCHES_MAX
+    } else {
         // Arrival order determines the messages' order.
-        false => 1,
+        1
     };
     let batches = futures::stream::iter(first.map(Ok)).chain(batches);
     let added = batches.map_ok(move |batch| {

@@ -78,9 +78,10 @@ impl Source for FakeNode {
         account: AccountId,
         request: LoginRequest,
     ) -> Result<Box<dyn SaslExchange>, StoreError> {
-        match account == ACCOUNT {
-            true => Ok(Box::new(FakeExchange(request.proxy))),
-            false => Err(Rejection::NoSuchAccount.into()),
+        if account == ACCOUNT {
+            Ok(Box::new(FakeExchange(request.proxy)))
+        } else {
+            Err(Rejection::NoSuchAccount.into())
         }
     }
 

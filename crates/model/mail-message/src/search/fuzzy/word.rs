@@ -59,9 +59,10 @@ impl FuzzyWord {
             return PREFIX;
         }
         if self.errors_max > 0 && !has_digits(word) {
-            let similarity = match self.is_form_of(word) {
-                true => OTHER_FORM,
-                false => self.misspelt(word),
+            let similarity = if self.is_form_of(word) {
+                OTHER_FORM
+            } else {
+                self.misspelt(word)
             };
             if similarity > 0 {
                 return similarity;
@@ -70,9 +71,10 @@ impl FuzzyWord {
         // A substring match, as in SEARCH without FUZZY.
         let is_found_inside =
             self.letters.len() > 2 || self.letters.first().copied().is_some_and(is_unspaced);
-        match is_found_inside && word.contains(&self.text) {
-            true => INSIDE,
-            false => 0,
+        if is_found_inside && word.contains(&self.text) {
+            INSIDE
+        } else {
+            0
         }
     }
 

@@ -293,9 +293,10 @@ fn retire(
 
 fn check_may_change(work: &Workspace<'_>, import: &TrackedImport, removes: bool) -> Result<(), Abort> {
     let is_final = removes && import.undelete.is_none();
-    match !import.force && (is_final || read::is_in_use(work.stored())?) {
-        true => Err(Rejection::AccountState.into()),
-        false => Ok(()),
+    if !import.force && (is_final || read::is_in_use(work.stored())?) {
+        Err(Rejection::AccountState.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -332,9 +333,10 @@ impl OriginRows {
 
     fn write(self, work: &mut Workspace<'_>) {
         for (key, map) in self.blocks {
-            match map.is_empty() {
-                true => work.delete(key),
-                false => work.put(key, encode_uid_map(&map)),
+            if map.is_empty() {
+                work.delete(key);
+            } else {
+                work.put(key, encode_uid_map(&map));
             }
         }
     }

@@ -134,9 +134,10 @@ impl SourceRefs {
     pub(in crate::apply) fn write(self, work: &mut Workspace<'_>) {
         let changed = self.blocks.into_iter().filter(|(_, (_, changed))| *changed);
         for (key, (block, _)) in changed {
-            match block.links.is_empty() {
-                true => work.delete(key),
-                false => work.put(key, block.encode()),
+            if block.links.is_empty() {
+                work.delete(key);
+            } else {
+                work.put(key, block.encode());
             }
         }
     }

@@ -89,9 +89,10 @@ impl Showing {
         self.mailbox = mailbox;
         let seen = SearchKey::Flag(SystemFlag::Seen);
         let search = SavedSearch {
-            key: match self.unread {
-                true => SearchKey::Not(Box::new(seen)),
-                false => SearchKey::All,
+            key: if self.unread {
+                SearchKey::Not(Box::new(seen))
+            } else {
+                SearchKey::All
             },
             mailboxes: vec![SearchedMailboxes::All],
         };

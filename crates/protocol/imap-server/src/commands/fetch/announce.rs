@@ -54,20 +54,20 @@ pub(in crate::commands) async fn describe(
     // RFC 7162 §3.2: once CONDSTORE is enabled, unsolicited responses include MODSEQ.
     plan.modseq |= enabled.condstore;
     let selected = connection.selected()?;
-    let view = match plan.needs_view() {
+    let view = if !plan.needs_view() {
+        None
+    } else if selected.resume_point.is_past(new.mailbox.highest_modseq) {
         // They have waited, and the client may have newer flags.
-        true if selected.resume_point.is_past(new.mailbox.highest_modseq) => {
-            let store = connection.store()?;
-            Some(
-                connection
-                    .services
-                    .views
-                    .refresh(&store, selected.mailbox)
-                    .await?,
-            )
-        }
-        true => Snapshot::new(new).map(Arc::new),
-        false => None,
+        let store = connection.store()?;
+        Some(
+            connection
+                .services
+                .views
+                .refresh(&store, selected.mailbox)
+                .await?,
+        )
+    } else {
+        Snapshot::new(new).map(Arc::new)
     };
     let mut job = FetchJob::begin(connection, plan, view)?;
     let uids: UidSet = new.changed.iter().map(|state| state.uid).collect();

@@ -138,9 +138,10 @@ async fn write_batch(
         let is_gone = job.view.is_some() && job.state(uid).0.is_none();
         if let Some(number) = walk.number(uid).and_then(convert::wire_seq).filter(|_| !is_gone) {
             let message = prepare(job, (number, fetched), selected.last_slice);
-            match message.pieces.contains(&Piece::Undecodable) {
-                true => counts.undecodable += 1,
-                false => messages.push(message),
+            if message.pieces.contains(&Piece::Undecodable) {
+                counts.undecodable += 1;
+            } else {
+                messages.push(message);
             }
         }
     }
@@ -257,10 +258,7 @@ fn summary<'a>(job: &FetchJob, fetched: &'a FetchedMessage) -> Result<Option<Sum
         return Ok(None);
     }
     let summary = read_summary(fetched)?;
-    Ok(Some(match job.plan.rev2 {
-        true => summary.in_rev2(),
-        false => summary,
-    }))
+    Ok(Some(if job.plan.rev2 { summary.in_rev2() } else { summary }))
 }
 
 /// Parses the requested summary. The storage rebuilds corrupt or outdated summaries before returning them.
@@ -351,9 +349,12 @@ async fn send_decoded(
     (uid, encoded): (Uid, &EncodedBody),
 ) -> Result<(), Failure> {
     let name = write::body_name(&item.label);
-    let announce = |out: &mut Vec<u8>, bytes: u64, has_nul: bool| match has_nul {
-        true => writer.body_with_nul(out, name, bytes),
-        false => writer.body(out, name, bytes),
+    let announce = |out: &mut Vec<u8>, bytes: u64, has_nul: bool| {
+        if has_nul {
+            writer.body_with_nul(out, name, bytes)
+        } else {
+            writer.body(out, name, bytes)
+        }
     };
     let position = decoded::send(connection, announce, reader, encoded).await?;
     if item.partial.is_some() {

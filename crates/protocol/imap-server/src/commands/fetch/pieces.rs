@@ -72,9 +72,10 @@ pub(crate) fn pieces(plan: &Plan, size: u32, summary: Option<SummaryRef<'_>>) ->
 }
 
 fn content(span: Span) -> Piece {
-    match span.is_empty() {
-        true => Piece::Empty,
-        false => Piece::Content(span),
+    if span.is_empty() {
+        Piece::Empty
+    } else {
+        Piece::Content(span)
     }
 }
 

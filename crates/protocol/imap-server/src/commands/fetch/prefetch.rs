@@ -68,9 +68,10 @@ impl Prefetched {
         let mut offset = first_offset;
         let pieces = found.content.into_iter().map_while(|chunk| {
             let uid = found.batch.get(chunk.range as usize)?.record.uid;
-            let next = match chunk.last {
-                true => first_offset,
-                false => offset.checked_add(u32::try_from(chunk.bytes.len()).ok()?)?,
+            let next = if chunk.last {
+                first_offset
+            } else {
+                offset.checked_add(u32::try_from(chunk.bytes.len()).ok()?)?
             };
             Some(((uid, std::mem::replace(&mut offset, next)), chunk.bytes))
         });

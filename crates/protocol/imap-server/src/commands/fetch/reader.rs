@@ -169,9 +169,10 @@ impl ContentReader {
     /// Returns the next chunk of the current range. A message that has gone since it was loaded is an error, not an empty range.
     pub(super) async fn next(&mut self) -> Result<ContentChunk, StoreError> {
         let chunk = self.receive().await?;
-        match chunk.missing {
-            true => Err(StoreError::ContentUnavailable),
-            false => Ok(chunk),
+        if chunk.missing {
+            Err(StoreError::ContentUnavailable)
+        } else {
+            Ok(chunk)
         }
     }
 

@@ -63,10 +63,11 @@ impl SectionReader {
         let (Some(fetched), Some(item)) = (batch.first(), plan.sections.first()) else {
             return Ok(None);
         };
-        let summary = match plan.needs_summary() {
+        let summary = if plan.needs_summary() {
             // Clients use the part numbers they were given, and the IMAP4rev2 structure includes all of those.
-            true => Some(read_summary(fetched)?.in_rev2()),
-            false => None,
+            Some(read_summary(fetched)?.in_rev2())
+        } else {
+            None
         };
         let found = pieces::pieces(plan, fetched.record.size, summary);
         let ranges = pieces::ranges(fetched.record.uid, &found).collect();

@@ -37,15 +37,15 @@ pub(in crate::commands) async fn send_url(
         no_such_part(connection, fetched);
         return Ok(());
     };
-    let structure = match fetched.structure {
-        true => {
-            let known = match connection.session.enabled.rev2 {
-                true => summary,
-                false => known,
-            };
-            Some(structure(fetched, url, authorized, (known, summary)).await?)
-        }
-        false => None,
+    let structure = if fetched.structure {
+        let known = if connection.session.enabled.rev2 {
+            summary
+        } else {
+            known
+        };
+        Some(structure(fetched, url, authorized, (known, summary)).await?)
+    } else {
+        None
     };
     let sends_content = fetched.content.is_some() || !fetched.structure;
     let mut reader = reader(authorized, &found);

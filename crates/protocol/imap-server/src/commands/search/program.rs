@@ -78,16 +78,18 @@ pub(super) fn pin_to_uids(key: &Wire, messages: Messages<'_>) -> Wire {
 fn by_content(key: &Wire, charset: &Charset, terms: &CompileContext<'_>) -> Result<SearchKey, Failure> {
     let header = |name: &str, value| {
         let (name, value) = (name.to_owned(), text::decode(value, charset)?);
-        Ok::<_, Failure>(match terms.fuzzy {
-            true => SearchKey::Fuzzy(TextScope::Header(name), value),
-            false => SearchKey::Header { name, value },
+        Ok::<_, Failure>(if terms.fuzzy {
+            SearchKey::Fuzzy(TextScope::Header(name), value)
+        } else {
+            SearchKey::Header { name, value }
         })
     };
     let text = |field, exact: fn(String) -> SearchKey, value| {
         let text = text::decode(value, charset)?;
-        Ok::<_, Failure>(match terms.fuzzy {
-            true => SearchKey::Fuzzy(field, text),
-            false => exact(text),
+        Ok::<_, Failure>(if terms.fuzzy {
+            SearchKey::Fuzzy(field, text)
+        } else {
+            exact(text)
         })
     };
     Ok(match key {

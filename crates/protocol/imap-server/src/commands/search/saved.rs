@@ -99,9 +99,10 @@ fn searched(connection: &Connection, source: &MailboxFilter) -> Result<SearchedM
     let others = shared_namespaces(&connection.services);
     let own = |name: &wire::MailboxName| -> Result<MailboxName, Failure> {
         let name = convert::mailbox_name(name, connection.name_style())?;
-        match is_below(&name, others) {
-            true => Err(cannot("Other users' mailboxes cannot be sources")),
-            false => Ok(name),
+        if is_below(&name, others) {
+            Err(cannot("Other users' mailboxes cannot be sources"))
+        } else {
+            Ok(name)
         }
     };
     let named = |names: &[wire::MailboxName], depth| -> Result<SearchedMailboxes, Failure> {

@@ -48,10 +48,12 @@ impl State {
             Permitted::Selected => has_mailbox,
         };
         let needs_select = line.has(Fact::Removes) || line.has(Fact::ReadWrite);
-        match permitted {
-            false => "BAD",
-            true if needs_select && self == Self::Examined => "NO [READ-ONLY]",
-            true => line.expected_status(),
+        if !permitted {
+            "BAD"
+        } else if needs_select && self == Self::Examined {
+            "NO [READ-ONLY]"
+        } else {
+            line.expected_status()
         }
     }
 }

@@ -17,9 +17,12 @@ struct Parenthesis {
 /// Parses the arguments of an OR and of the ORs directly within it, without recursion.
 pub(super) fn after_or<'a>(context: &Context, input: &'a [u8], depth: Depth) -> Parsed<'a, SearchKey> {
     let inner = depth.below(false, input)?;
-    let bounded = |key: SearchKey| match depth.keys + key.depth() > SEARCH_DEPTH_MAX {
-        true => Err(fail(input, WireError::TooDeep)),
-        false => Ok(key),
+    let bounded = |key: SearchKey| {
+        if depth.keys + key.depth() > SEARCH_DEPTH_MAX {
+            Err(fail(input, WireError::TooDeep))
+        } else {
+            Ok(key)
+        }
     };
     let (mut found, mut open) = (Vec::new(), Vec::new());
     let (mut rest, mut missing, mut total) = (input, 2, 2);

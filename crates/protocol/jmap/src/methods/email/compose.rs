@@ -260,11 +260,12 @@ async fn read_blobs(
             return Err(SetError::bare("tooLarge").into());
         }
     }
-    match missing.is_empty() {
-        true => Ok((blobs, bytes)),
-        false => Err(SetError::bare("blobNotFound")
+    if missing.is_empty() {
+        Ok((blobs, bytes))
+    } else {
+        Err(SetError::bare("blobNotFound")
             .with("notFound", json!(missing))
-            .into()),
+            .into())
     }
 }
 
@@ -313,9 +314,10 @@ impl<'a> Builder<'a> {
         for (attribute, value) in media_type.parameters {
             content_type = content_type.attribute(attribute, value);
         }
-        let (type_field, contents) = match content_type.is_text() || matches!(contents, BodyPart::Text(_)) {
-            true => with_safe_encoding(contents),
-            false => ("Content-Type", contents),
+        let (type_field, contents) = if content_type.is_text() || matches!(contents, BodyPart::Text(_)) {
+            with_safe_encoding(contents)
+        } else {
+            ("Content-Type", contents)
         };
         let mut headers: Fields<'a> = vec![(type_field.into(), content_type.into())];
         headers.extend(is_message.then(|| ("Content-Transfer-Encoding".into(), Raw::new("8bit").into())));

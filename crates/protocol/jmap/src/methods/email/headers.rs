@@ -118,9 +118,10 @@ impl HeaderProperty {
 
     pub(super) fn read(&self, header: &[u8]) -> Value {
         let fields = fields_named(header, &self.field);
-        match self.is_all {
-            true => bounded(fields).map(|field| self.value(&field)).collect(),
-            false => fields.last().map_or(Value::Null, |field| self.value(&field)),
+        if self.is_all {
+            bounded(fields).map(|field| self.value(&field)).collect()
+        } else {
+            fields.last().map_or(Value::Null, |field| self.value(&field))
         }
     }
 
@@ -252,9 +253,10 @@ fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
         let email = with_ascii_domain(email).into_owned();
         let is_safe = email.len() <= WORD_BYTES_MAX
             && !email.contains(|character: char| character.is_control() || "<>".contains(character));
-        match is_safe {
-            true => Written::new_address((!name.is_empty()).then(|| one_line(name)), email),
-            false => Written::new_address(Some(one_line(format!("{name} {typed}").trim())), "invalid"),
+        if is_safe {
+            Written::new_address((!name.is_empty()).then(|| one_line(name)), email)
+        } else {
+            Written::new_address(Some(one_line(format!("{name} {typed}").trim())), "invalid")
         }
     });
     written.collect()

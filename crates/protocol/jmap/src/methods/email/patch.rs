@@ -50,12 +50,13 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
     if flags_of(keywords.added.iter().map(String::as_str)).is_none() {
         return Err(SetError::property("keywords", "a keyword is invalid"));
     }
-    match keywords.added.is_disjoint(&keywords.removed) && mailboxes.added.is_disjoint(&mailboxes.removed) {
-        true => Ok(Patch { mailboxes, keywords }),
-        false => Err(SetError::new(
+    if keywords.added.is_disjoint(&keywords.removed) && mailboxes.added.is_disjoint(&mailboxes.removed) {
+        Ok(Patch { mailboxes, keywords })
+    } else {
+        Err(SetError::new(
             "invalidPatch",
             "the same member is both added and removed",
-        )),
+        ))
     }
 }
 

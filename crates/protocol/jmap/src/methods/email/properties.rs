@@ -196,11 +196,12 @@ impl Wanted {
         let all_bytes: usize = root.all().iter().map(|part| part.header.len() as usize).sum();
         let of_parts = all_bytes * lists * header_scans(&self.of_part);
         let of_email = root.header.len() as usize * header_scans(&self.of_email);
-        match of_email + of_parts > HEADER_SCAN_BYTES_MAX {
-            true => Err(MethodError::too_large(
+        if of_email + of_parts > HEADER_SCAN_BYTES_MAX {
+            Err(MethodError::too_large(
                 "a message has very large headers; ask for fewer of their fields at once",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -329,9 +330,10 @@ pub(super) fn decode_text(part: &BodyPart, encoded: &[u8], is_whole: bool) -> (S
         part.charset.as_deref().unwrap_or_default().as_bytes(),
         String::new(),
     );
-    let mut decoder = match part.media_type == "text/html" {
-        true => TextDecoder::for_html(part.encoding, charset),
-        false => TextDecoder::new(part.encoding, charset),
+    let mut decoder = if part.media_type == "text/html" {
+        TextDecoder::for_html(part.encoding, charset)
+    } else {
+        TextDecoder::new(part.encoding, charset)
     };
     decoder.push(encoded, &mut text);
     decoder.finish(&mut text);

@@ -175,9 +175,10 @@ impl Builder<'_> {
         // An empty text still asks for the field.
         keys.extend(keys.is_empty().then(|| key(String::new())));
         self.searches += keys.len();
-        match text.len() <= TEXT_BYTES_MAX && self.searches <= SEARCHES_MAX {
-            true => Ok(Filter::Found(SearchKey::And(keys))),
-            false => Err(unsupported_filter("the filter has too much text")),
+        if text.len() <= TEXT_BYTES_MAX && self.searches <= SEARCHES_MAX {
+            Ok(Filter::Found(SearchKey::And(keys)))
+        } else {
+            Err(unsupported_filter("the filter has too much text"))
         }
     }
 

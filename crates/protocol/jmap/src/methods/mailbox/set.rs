@@ -131,12 +131,13 @@ fn wanted_use(
 impl Editor<'_, '_> {
     /// Returns the guard of a command that was planned at a modification sequence, and depends on these conditions.
     fn guard(&self, modseq: ModSeq, conditions: impl IntoIterator<Item = Condition>) -> Guard {
-        match self.call.user.has_atomic_edits() {
-            true => Guard {
+        if self.call.user.has_atomic_edits() {
+            Guard {
                 modseq: self.response.is_conditional(self.call).then_some(modseq),
                 conditions: conditions.into_iter().collect(),
-            },
-            false => Guard::at(Some(modseq)),
+            }
+        } else {
+            Guard::at(Some(modseq))
         }
     }
 
@@ -280,7 +281,7 @@ impl Editor<'_, '_> {
                     .with("existingId", tree.id(other.id).into()),
             );
         }
-        match self
+        if self
             .call
             .user
             .service
@@ -289,11 +290,12 @@ impl Editor<'_, '_> {
             .iter()
             .any(|reserved| reserved == name.as_str())
         {
-            true => Err(SetError::property(
+            Err(SetError::property(
                 "name",
                 "the name is reserved for shared mailboxes",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -62,9 +62,10 @@ impl CatchUp<'_> {
                 findings.failed_accounts.insert(id);
                 findings.failed_groups.insert(group.id);
             }
-            match outcome.is_ok() && target.is_blank() {
-                true => target.report_progress().await,
-                false => target.finish(outcome.as_ref().err()).await,
+            if outcome.is_ok() && target.is_blank() {
+                target.report_progress().await
+            } else {
+                target.finish(outcome.as_ref().err()).await
             }
         })
     }

@@ -57,9 +57,10 @@ impl CatchUp<'_> {
             None => false,
         };
         let is_freed = self.is_dry_run() && self.findings.lock().freed.contains(address);
-        let account = match is_reachable || is_freed {
-            true => Ok(begun),
-            false => self.restorer.create_account(saved, address).await,
+        let account = if is_reachable || is_freed {
+            Ok(begun)
+        } else {
+            self.restorer.create_account(saved, address).await
         };
         if account == Err(Rejection::AddressTaken.into()) {
             target.fail(ADDRESS_TAKEN.to_owned());

@@ -95,9 +95,10 @@ fn programs_agree_with_their_individual_conditions() {
     let (mut random, mut found, mut decided) = (Random(7), 0, 0);
     for _ in 0..PROGRAMS {
         let key = program(&mut random, &texts, 3);
-        let comparator = match random.chance(75) {
-            true => Comparator::UnicodeCasemap,
-            false => Comparator::AsciiCasemap,
+        let comparator = if random.chance(75) {
+            Comparator::UnicodeCasemap
+        } else {
+            Comparator::AsciiCasemap
         };
         let mut matcher = Matcher::new((&key, comparator), &[]);
         let lookup = indexes.lookup(GROUP, ACCOUNT, matcher.queries());

@@ -169,9 +169,10 @@ impl Model<'_> {
             &self.site.router,
             targets(&Vec::from_iter(members.iter().map(String::as_str))),
         );
-        let id = match is_team {
-            true => router.team_add(address(&own), all).await?,
-            false => router.account_add(new_account(&own, PASSWORD)).await?,
+        let id = if is_team {
+            router.team_add(address(&own), all).await?
+        } else {
+            router.account_add(new_account(&own, PASSWORD)).await?
         };
         let targets = self.bound(&own, &members);
         self.trace.push(format!("{own} is {id} with {targets:?}"));

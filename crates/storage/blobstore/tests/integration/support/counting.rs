@@ -118,9 +118,10 @@ struct CountingFile {
 
 impl DiskFile for CountingFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
-        let counted = match self.is_segment {
-            true => &self.reads.segments,
-            false => &self.reads.indexes,
+        let counted = if self.is_segment {
+            &self.reads.segments
+        } else {
+            &self.reads.indexes
         };
         counted.fetch_add(buf.len() as u64, Ordering::Relaxed);
         self.reads.positions.lock().push((self.path.clone(), offset));
