@@ -82,7 +82,8 @@ async fn dispatch(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let format = command.common().output;
-    let (service, cluster) = (services.administration, services.cluster);
+    let service = services.administration;
+    let cluster = services.cluster;
     domain::check_available(command, cluster).await?;
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,

@@ -41,7 +41,8 @@ const DELIVERED_FILE: &str = "demo-mail";
 ///
 /// Fails on a storage error.
 pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>) -> Result<(), Failure> {
-    let (context, storage) = (server.context(), server.storage());
+    let context = server.context();
+    let storage = server.storage();
     let storage = storage.ok_or_else(|| Failure::new(Exit::Software, "the demo needs a storage node"))?;
     health::wait(server.addresses().admin_socket.as_deref()).await;
     let password = account::password(&context.data)?;

@@ -231,7 +231,8 @@ async fn run_until_stopped(
     signals: &mut Signals,
     telemetry: &Observability,
 ) -> Result<(), Failure> {
-    let (started, mut is_announced) = (server.started(), false);
+    let started = server.started();
+    let mut is_announced = false;
     let log_files = Bulkhead::new(1);
     let mut listed = Box::pin(stopped::until_listed(server.context().settings.clone()));
     loop {

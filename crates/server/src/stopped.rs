@@ -25,7 +25,8 @@ pub(crate) async fn wait_while_listed(settings: &Settings) -> Result<(), Failure
     let reason = "stopped, because `storage.stopped` of the chart lists this node";
     tracing::warn!("{reason}");
     let health = Health::new(|| State::Good, || State::Bad(reason.to_owned()), Vec::new);
-    let (router, stop) = (&observability::router(None, health), &CancellationToken::new());
+    let router = &observability::router(None, health);
+    let stop = &CancellationToken::new();
     let sockets = bind_all(
         "metrics",
         &settings.listen.metrics,

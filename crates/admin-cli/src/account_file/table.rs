@@ -56,7 +56,8 @@ impl Columns {
         password.or(hash)?;
         let switch = |(column, name): (usize, &String)| {
             let word = name.strip_prefix("is_").unwrap_or(name);
-            let (name, is_negative) = (name.clone(), INACTIVE.contains(&word));
+            let name = name.clone();
+            let is_negative = INACTIVE.contains(&word);
             (is_negative || ACTIVE.contains(&word)).then_some((column, Switch { name, is_negative }))
         };
         let switches: Vec<_> = names.iter().enumerate().filter_map(switch).collect();

@@ -30,7 +30,8 @@ pub(crate) fn count_limit(text: &str) -> Result<Limit, &'static str> {
 pub(crate) fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim();
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let (number, unit) = (digits.trim_end(), text.strip_prefix(digits)?.trim());
+    let number = digits.trim_end();
+    let unit = text.strip_prefix(digits)?.trim();
     let number: u64 = number.parse().ok()?;
     if unit.is_empty() || unit.eq_ignore_ascii_case("b") {
         return Some(number);

@@ -220,7 +220,8 @@ async fn list_accounts(
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
-    let (after, limit) = (arguments.after, arguments.limit);
+    let after = arguments.after;
+    let limit = arguments.limit;
     let accounts = match &arguments.domain {
         Some(name) => if arguments.removed {
             service
@@ -294,7 +295,8 @@ async fn use_source(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let (name, marker) = (named(account), SecretChange::Hash(sasl::FROM_SOURCE.to_owned()));
+    let name = named(account);
+    let marker = SecretChange::Hash(sasl::FROM_SOURCE.to_owned());
     match service.account_set_secret(account, marker).await {
         Ok(()) => confirm(
             format,
@@ -500,7 +502,8 @@ async fn purge(
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
-    let (name, info) = (named(account), service.account_show(account).await?);
+    let name = named(account);
+    let info = service.account_show(account).await?;
     if !matches!(info.account.state, AccountState::Removed { .. }) {
         return Err(super::invalid(format!(
             "{name} is not removed; run `facteur account remove {name}` first"

@@ -134,7 +134,8 @@ async fn add_all(
         match result {
             Ok(row) => count.record(line, &name, row, console)?,
             Err(error) => {
-                (failure, count.unconfirmed) = (Some(error), left.len());
+                failure = Some(error);
+                count.unconfirmed = left.len();
                 break;
             }
         }
@@ -165,7 +166,8 @@ impl Totals {
             (&mut self.notices, row.notices),
         ] {
             if !texts.is_empty() {
-                let (name, cause) = (name.to_owned(), texts.join("; "));
+                let name = name.to_owned();
+                let cause = texts.join("; ");
                 remarks.push(Remark { line, name, cause });
             }
         }
@@ -191,7 +193,8 @@ impl Totals {
 fn print(count: &mut Totals, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
     count.refused.sort_by_key(|remark| remark.line);
     count.notices.sort_by_key(|remark| remark.line);
-    let (added, known) = (count.added, count.known);
+    let added = count.added;
+    let known = count.known;
     match format {
         Format::Table => {
             for Remark { line, name, cause } in count.notices.iter().chain(&count.refused) {

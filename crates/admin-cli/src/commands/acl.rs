@@ -176,7 +176,8 @@ async fn change(
     (rights, denied): (Option<Rights>, Option<Rights>),
     service: &dyn Administration,
 ) -> Result<(), CliError> {
-    let (mailbox, to) = (entry.mailbox.clone(), entry.to());
+    let mailbox = entry.mailbox.clone();
+    let to = entry.to();
     let (message, exit) = match service
         .acl_set(
             &entry.account.account,

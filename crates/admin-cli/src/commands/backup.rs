@@ -214,7 +214,8 @@ async fn save(
 }
 
 fn print_saved(saved: &BackupProgress, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
-    let (accounts, bytes) = (saved.accounts, saved.bytes);
+    let accounts = saved.accounts;
+    let bytes = saved.bytes;
     match format {
         Format::Table => {
             let size = human(bytes);
@@ -389,7 +390,8 @@ fn account_value(account: &BackedUpAccount) -> Value {
 }
 
 fn show_account(account: &BackedUpAccount, console: &mut Console<'_>) -> Result<(), CliError> {
-    let (address, as_of) = (&account.address, restore_point(account.as_of));
+    let address = &account.address;
+    let as_of = restore_point(account.as_of);
     writeln!(console.output, "{address} as of {as_of}\n")?;
     if account.messages.is_empty() {
         let mut table = TableWriter::begin(console.output, MAILBOX_COLUMNS);
@@ -426,7 +428,8 @@ async fn verify(
 ) -> Result<(u64, Vec<BackupFault>), CliError> {
     let mut steps = service.backup_verify(from, groups).await?;
     let mut line = StatusLine::begin(console);
-    let (mut bytes, mut faults) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut faults = Vec::new();
     while let Some(step) = steps.next().await {
         match step? {
             VerifyStep::Read(read) => bytes = read,

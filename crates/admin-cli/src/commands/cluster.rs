@@ -66,7 +66,8 @@ pub(crate) async fn run(
 }
 
 fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
-    let (snapshot, topology) = (&diagnosis.state, &diagnosis.state.topology);
+    let snapshot = &diagnosis.state;
+    let topology = &diagnosis.state.topology;
     let problems: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
     let changes = topology.changes_in_progress();
     let id = hex::encode(topology.cluster.0);
@@ -169,7 +170,8 @@ fn members(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>
         return write_array(nodes.map(|id| member_value(snapshot, *id)), console);
     }
     let mut table = TableWriter::begin(console.output, MEMBER_COLUMNS);
-    let (silent, has_sites) = (snapshot.silent(), snapshot.topology.site_names().len() > 1);
+    let silent = snapshot.silent();
+    let has_sites = snapshot.topology.site_names().len() > 1;
     for (id, node) in &snapshot.topology.nodes {
         table.push([
             node.name.clone(),
@@ -236,7 +238,8 @@ async fn finalize(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let topology = announced(service).await?;
-    let (level, possible) = (topology.feature_level, topology.feature_level_possible());
+    let level = topology.feature_level;
+    let possible = topology.feature_level_possible();
     let present = topology
         .nodes
         .values()

@@ -64,7 +64,8 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let diagnosis = diagnose_with(service, arguments.bundle.is_some()).await?;
-    let (problems, unchecked) = (&diagnosis.problems, &diagnosis.unchecked);
+    let problems = &diagnosis.problems;
+    let unchecked = &diagnosis.unchecked;
     if let Some(path) = arguments.bundle.as_ref().filter(|_| !arguments.prints_bundle()) {
         bundle::save(&diagnosis, path)?;
         writeln!(console.errors, "wrote {}", path.display())?;

@@ -305,7 +305,8 @@ async fn set(change: DomainChange, service: &dyn Administration) -> Result<(), C
 
 /// Warns of limits that the existing accounts already exceed. They only refuse growth.
 fn warn_of_excess(domain: &Domain, console: &mut Console<'_>) {
-    let (name, settings) = (&domain.name, &domain.settings);
+    let name = &domain.name;
+    let settings = &domain.settings;
     let mut warnings = Vec::new();
     if settings.accounts_max.is_some_and(|max| domain.accounts > max) {
         warnings.push(format!(
@@ -410,7 +411,8 @@ async fn show(
     if format == Format::Json {
         return Ok(json::write_value(console.output, &view)?);
     }
-    let (none, site) = (|| "none".to_owned(), || "site".to_owned());
+    let none = || "none".to_owned();
+    let site = || "site".to_owned();
     let number = |number: u64| number.to_string();
     let mut fields = vec![
         ("Domain", view.domain),

@@ -400,7 +400,8 @@ fn note_pin(group: GroupId, console: &mut Console<'_>) -> std::io::Result<()> {
 }
 
 fn replica_error(node: &str, problem: &'static str, group: GroupId, exit: Exit) -> CliError {
-    let (node, group) = (node.to_owned(), group.0);
+    let node = node.to_owned();
+    let group = group.0;
     ClusterError::Replica {
         node,
         problem,
@@ -419,7 +420,8 @@ async fn begin_move(
 ) -> Result<(), CliError> {
     let snapshot = ClusterSnapshot::take(service).await?;
     let topology = &snapshot.topology;
-    let (from, to) = (named(topology, source)?, named(topology, destination)?);
+    let from = named(topology, source)?;
+    let to = named(topology, destination)?;
     let placed = snapshot.group(group)?;
     let invalid = |node, problem| replica_error(node, problem, group, Exit::Data);
     let remove = placed.on(from).ok_or_else(|| match placed.standby_on(from) {

@@ -217,13 +217,12 @@ async fn follow(
     is_count: bool,
     console: &mut Console<'_>,
 ) -> Result<Removal, CliError> {
-    let (mut line, mut earlier, mut last) =
-        (StatusLine::begin(console), Removal::default(), Removal::default());
+    let mut line = StatusLine::begin(console);
+    let mut earlier = Removal::default();
+    let mut last = Removal::default();
     while let Some(step) = steps.try_next().await.map_err(refused)? {
-        let (is_last, label) = (
-            step.is_count == is_count,
-            if step.is_count { "counted" } else { "done" },
-        );
+        let is_last = step.is_count == is_count;
+        let label = if step.is_count { "counted" } else { "done" };
         if let Some(failure) = step.failure.as_ref().filter(|_| is_last) {
             let account = if step.address.is_empty() {
                 "some accounts"

@@ -71,7 +71,8 @@ pub(crate) async fn run(
         MigrationCommand::Cutover(accounts) => (accounts, BackendChange::CutOver),
         MigrationCommand::Rollback(accounts) => (accounts, BackendChange::RollBack),
     };
-    let (mut changed, mut failure) = (0, None);
+    let mut changed = 0;
+    let mut failure = None;
     for account in all(accounts, console)? {
         let name = named(&account);
         let outcome = match &change {

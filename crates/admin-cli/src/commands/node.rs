@@ -385,13 +385,15 @@ async fn await_empty(
     begun: &topology::CommandApplied,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
-    let (mut progress, mut reported) = (Progress::begin("replicas moved", console), None);
+    let mut progress = Progress::begin("replicas moved", console);
+    let mut reported = None;
     loop {
         let snapshot = ClusterSnapshot::take(service).await?;
         if snapshot.topology.epoch >= begun.epoch {
             snapshot.check_leaving(id)?;
         }
-        let (remaining, obstacle) = (replicas_left(&snapshot, id), snapshot.obstacle_to_leaving(id));
+        let remaining = replicas_left(&snapshot, id);
+        let obstacle = snapshot.obstacle_to_leaving(id);
         if obstacle.is_none() {
             progress.show(&remaining, console)?;
         }

@@ -119,7 +119,8 @@ pub(super) async fn follow(
     console: &mut Console<'_>,
 ) -> Result<OffloadProgress, CliError> {
     let mut steps = services.administration.offload(task).await?;
-    let (mut gauge, mut last) = (Gauge::begin(console.bars), Ok(OffloadProgress::default()));
+    let mut gauge = Gauge::begin(console.bars);
+    let mut last = Ok(OffloadProgress::default());
     while let Some(step) = steps.next().await {
         last = step;
         let Ok(OffloadProgress {
@@ -141,7 +142,8 @@ pub(super) async fn follow(
 
 fn summary(task: OffloadTask, progress: &OffloadProgress) -> String {
     let count = |count: u64, noun| counted(usize::try_from(count).unwrap_or(usize::MAX), noun);
-    let (size, repaired) = (human(progress.bytes_done), progress.repaired);
+    let size = human(progress.bytes_done);
+    let repaired = progress.repaired;
     let verified = format!(
         "Verified {}, and repaired {repaired}.",
         count(progress.verified, "object")

@@ -260,7 +260,8 @@ async fn change(
     });
     let changes = found.map(|queued| async move { change.make(queued?, service).await });
     let mut changes = changes.buffer_unordered(CONCURRENT_CHANGES);
-    let (mut count, mut outcome) = (0, Ok(()));
+    let mut count = 0;
+    let mut outcome = Ok(());
     while let Some(changed) = changes.next().await {
         match changed {
             Ok(()) => count += 1,

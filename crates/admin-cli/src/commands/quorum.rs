@@ -40,7 +40,8 @@ pub(super) async fn require(
     if force.force {
         return Ok(());
     }
-    let (deadline, mut announced) = (Instant::now() + CATCH_UP_TIMEOUT, false);
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let mut announced = false;
     loop {
         let snapshot = ClusterSnapshot::take(service).await?;
         let Err(risk) = snapshot.check_quorum(disruption, Counting::UpToDate) else {

@@ -32,7 +32,8 @@ pub(super) async fn run(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let (account, address) = (&arguments.account.account, &arguments.address);
+    let account = &arguments.account.account;
+    let address = &arguments.address;
     // The rename reports any error itself.
     let before = service.account_show(account).await.ok();
     service

@@ -175,7 +175,8 @@ async fn name_other_clusters(
         {
             continue;
         }
-        let (cluster, saved) = (other.cluster, restore_point(other.saved));
+        let cluster = other.cluster;
+        let saved = restore_point(other.saved);
         writeln!(
             console.errors,
             "another cluster has backups at this destination, the latest from {saved}: add --from {cluster}"
@@ -198,7 +199,8 @@ async fn restore(
     while let Some(step) = steps.next().await {
         let step = step.map_err(|error| interrupted(explain(error)))?;
         if let Some(address) = &step.address {
-            let (messages, waiting) = (counted(step.messages, "message"), step.waiting);
+            let messages = counted(step.messages, "message");
+            let waiting = step.waiting;
             let note = step.notes.first().filter(|_| !step.is_done);
             let note = note.map(|note| format!("; {note}")).unwrap_or_default();
             let account = format!("{address}: {messages}, {waiting} pending{note}");
@@ -242,7 +244,10 @@ fn failed(step: &RestoreProgress) -> u64 {
 
 /// Returns the messages that were found, stored, already present, skipped and failed.
 pub(super) fn message_counts(step: &RestoreProgress) -> [u64; 5] {
-    let (stored, present, skipped, failed) = (step.messages, step.present, step.skipped, failed(step));
+    let stored = step.messages;
+    let present = step.present;
+    let skipped = step.skipped;
+    let failed = failed(step);
     [
         stored + present + skipped + failed,
         stored,

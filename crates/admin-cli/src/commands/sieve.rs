@@ -154,11 +154,9 @@ pub(crate) async fn run(
 fn row(script: ScriptView) -> [String; 4] {
     let failure = script.last_failure.map(|failure| {
         // Earlier versions recorded control characters from the message.
-        let (time, line, cause) = (
-            failure.time,
-            failure.line,
-            failure.cause.replace(char::is_control, ""),
-        );
+        let time = failure.time;
+        let line = failure.line;
+        let cause = failure.cause.replace(char::is_control, "");
         format!("{time}, line {line}: {cause}")
     });
     [
@@ -200,7 +198,8 @@ async fn put(
     format: Format,
     (service, console): (&dyn Administration, &mut Console<'_>),
 ) -> Result<(), CliError> {
-    let (name, owner) = (&new.script.name, named(account));
+    let name = &new.script.name;
+    let owner = named(account);
     let script = Script {
         name: name.clone(),
         content: read(&new.file, console)?.into(),
@@ -214,7 +213,9 @@ async fn put(
     let diagnostics = service.script_put(account, script).await?;
     if !diagnostics.is_empty() {
         for diagnostic in diagnostics {
-            let (file, line, column) = (new.file.display(), diagnostic.line, diagnostic.column);
+            let file = new.file.display();
+            let line = diagnostic.line;
+            let column = diagnostic.column;
             writeln!(console.errors, "{file}:{line}:{column}: {}", diagnostic.message)?;
         }
         return Err(CliError::ScriptRefused);

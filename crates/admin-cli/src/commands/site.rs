@@ -288,7 +288,8 @@ async fn await_completion(
         console.errors,
         "Ctrl-C only stops the progress display; rerun the command to resume it"
     )?;
-    let (mut progress, mut reported) = (Progress::begin("groups", console), None);
+    let mut progress = Progress::begin("groups", console);
+    let mut reported = None;
     loop {
         let now = ClusterSnapshot::take(service).await?;
         let holds = match change {

@@ -106,7 +106,8 @@ async fn secure(
             Some(secret) => explain_secret_error(error, secret),
             None => refused(error),
         })?;
-    let (name, is_external) = (named(account), ended.has_external_password);
+    let name = named(account);
+    let is_external = ended.has_external_password;
     let is_bare = format == Format::Table && ended.items.is_empty();
     if format == Format::Table {
         // It stays in force.

@@ -168,7 +168,8 @@ pub(crate) async fn run(
             );
         }
         TeamCommand::Set(arguments) | TeamCommand::Include(arguments) | TeamCommand::Exclude(arguments) => {
-            let (selector, given) = (&arguments.team.team, arguments.targets.read(console)?);
+            let selector = &arguments.team.team;
+            let given = arguments.targets.read(console)?;
             let info = team(selector, service).await?;
             let change = match command {
                 TeamCommand::Exclude(_) => {
@@ -195,7 +196,8 @@ pub(crate) async fn run(
             team: argument,
             consent,
         } => {
-            let (name, info) = (named(&argument.team), team(&argument.team, service).await?);
+            let name = named(&argument.team);
+            let info = team(&argument.team, service).await?;
             consent.obtain(
                 console.prompt,
                 &format!("{name} will stop accepting mail, and its targets will be lost."),

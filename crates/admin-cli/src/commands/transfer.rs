@@ -47,7 +47,8 @@ pub(super) async fn transfer(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let (from, to) = (&arguments.from, &arguments.to);
+    let from = &arguments.from;
+    let to = &arguments.to;
     let tree = service
         .mailbox_list(from)
         .await
@@ -92,7 +93,8 @@ pub(super) async fn transfer(
     match format {
         Format::Table => {
             let done = if arguments.copy { "Copied" } else { "Moved" };
-            let (owner, other) = (named(from), named(to));
+            let owner = named(from);
+            let other = named(to);
             let mailbox = &arguments.mailbox;
             writeln!(
                 console.output,

@@ -114,7 +114,8 @@ impl Progress {
             .bytes
             .max(missing)
             .max(remaining.iter().map(|part| part.bytes).sum());
-        let (done, bytes_done) = (self.parts - remaining.len(), self.bytes - missing);
+        let done = self.parts - remaining.len();
+        let bytes_done = self.bytes - missing;
         let took = self.began.elapsed();
         let bytes_since = bytes_done.saturating_sub(*self.bytes_before.get_or_insert(bytes_done));
         let left = match (bytes_since, done) {

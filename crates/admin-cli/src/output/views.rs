@@ -95,7 +95,8 @@ pub(crate) struct QuotaView {
 
 impl From<&AccountInfo> for QuotaView {
     fn from(info: &AccountInfo) -> Self {
-        let (limits, usage) = (info.account.limits, info.account.usage);
+        let limits = info.account.limits;
+        let usage = info.account.usage;
         Self {
             storage_bytes: usage.storage_bytes,
             storage_bytes_limit: limits.storage_bytes,

@@ -49,7 +49,8 @@ pub(crate) fn claims(token: &str, header: &Header, keys: &[PublicKey]) -> Result
     let mut validation = Validation::new(header.alg);
     // Claims are validated in `claims.rs`, in the same way for all tokens.
     validation.required_spec_claims = HashSet::new();
-    (validation.validate_exp, validation.validate_aud) = (false, false);
+    validation.validate_exp = false;
+    validation.validate_aud = false;
     let mut signed = keys
         .iter()
         .filter_map(|key| decode::<Map<String, Value>>(token, &key.key, &validation).ok());

@@ -214,7 +214,8 @@ impl Certificates {
     ///
     /// Fails if the role has no certificate and none can be issued.
     pub fn cluster(&self, role: Role, node: &NodeName) -> Result<Arc<ClusterTls>, Failure> {
-        let (inner, node) = (&*self.inner, node.clone());
+        let inner = &*self.inner;
+        let node = node.clone();
         let identity = PeerIdentity { role, node };
         let mut in_use = inner.in_use.lock();
         if let Some((_, cluster)) = in_use.cluster.iter().find(|(known, _)| *known == identity) {
@@ -313,10 +314,12 @@ pub fn load_cluster_certificate(
     identity: &PeerIdentity,
     clock: Clock,
 ) -> Result<ClusterTls, Failure> {
-    let (PeerIdentity { role, node }, file) = (identity, files.chain.clone());
+    let PeerIdentity { role, node } = identity;
+    let file = files.chain.clone();
     let loaded = ClusterTls::load(files, clock).and_then(|cluster| {
         cluster.check_own_certificate()?;
-        let (expected, found) = (identity.clone(), cluster.identity());
+        let expected = identity.clone();
+        let found = cluster.identity();
         // Peers check only the names of storage nodes.
         if *role == Role::Storage && found != expected {
             Err(TlsError::OtherIdentity { expected, found })

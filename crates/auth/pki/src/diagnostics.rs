@@ -48,7 +48,8 @@ pub fn of_certificate(
 
 fn describe(file: CertificateFile, defect: &CertificateProblem, path: &Path, user: &str) -> (String, String) {
     let is_key = file == CertificateFile::Key;
-    let (path, what) = (path.display(), if is_key { "private key" } else { "certificate" });
+    let path = path.display();
+    let what = if is_key { "private key" } else { "certificate" };
     let converted = |how: &str| format!("convert it to PEM: openssl {how} -in {path} -out {path}.pem");
     match defect {
         CertificateProblem::Unreadable(error) => (unreadable(error, user), unreadable_hint(error)),
@@ -115,7 +116,8 @@ pub fn expiry(path: &Path, lifetime: &Lifetime, now: SystemTime) -> String {
     } else {
         ""
     };
-    let (path, ends) = (path.display(), day(lifetime.ends));
+    let path = path.display();
+    let ends = day(lifetime.ends);
     format!("certificate {path}: expires on {ends}, in {days} days{advice}")
 }
 

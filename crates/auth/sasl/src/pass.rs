@@ -103,7 +103,8 @@ impl KeyRing {
 }
 
 fn decode(reader: &mut Reader<'_>) -> Option<PassClaims> {
-    let (expires, flags) = (Timestamp(reader.u64()?), reader.u8()?);
+    let expires = Timestamp(reader.u64()?);
+    let flags = reader.u8()?;
     let claims = PassClaims {
         expires,
         is_entitled: flags & IS_ENTITLED != 0,

@@ -17,7 +17,9 @@ impl<'a> PlainMessage<'a> {
     pub(crate) fn parse(message: &'a [u8]) -> Option<Self> {
         let text = std::str::from_utf8(message).ok()?;
         let mut fields = text.split('\0');
-        let (authzid, authcid, password) = (fields.next()?, fields.next()?, fields.next()?);
+        let authzid = fields.next()?;
+        let authcid = fields.next()?;
+        let password = fields.next()?;
         let complete = fields.next().is_none() && !authcid.is_empty() && !password.is_empty();
         complete.then_some(Self {
             authzid,

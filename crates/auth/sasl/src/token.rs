@@ -328,10 +328,13 @@ fn check_claims(claims: &SessionClaims, audience: &str, now: Timestamp) -> Resul
 }
 
 fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
-    let (account, session) = (AccountId(reader.array()?), SessionId(reader.array()?));
-    let (issued, expires) = (Timestamp(reader.u64()?), Timestamp(reader.u64()?));
+    let account = AccountId(reader.array()?);
+    let session = SessionId(reader.array()?);
+    let issued = Timestamp(reader.u64()?);
+    let expires = Timestamp(reader.u64()?);
     let audience = text(&mut reader)?;
-    let (protocol, peer) = (text(&mut reader)?, text(&mut reader)?);
+    let protocol = text(&mut reader)?;
+    let peer = text(&mut reader)?;
     let credentials_version = if reader.is_empty() {
         CREDENTIALS_VERSION_UNKNOWN
     } else {

@@ -213,10 +213,8 @@ impl SourceClient {
 
     /// Logs once when the source starts failing, and once when it recovers.
     fn log_transition(&self, error: Option<&IdentityError>) {
-        let (source, was_failing) = (
-            self.name,
-            self.is_failing.swap(error.is_some(), Ordering::Relaxed),
-        );
+        let source = self.name;
+        let was_failing = self.is_failing.swap(error.is_some(), Ordering::Relaxed);
         match error {
             None if was_failing => tracing::info!(source, "identity source recovered"),
             Some(error) if !was_failing => {

@@ -33,7 +33,8 @@ type Users = HashMap<Address, Entry>;
 type Stamp = (u64, u64, i64, i64);
 
 fn stamp(metadata: &Metadata) -> Stamp {
-    let (seconds, nanoseconds) = (metadata.mtime(), metadata.mtime_nsec());
+    let seconds = metadata.mtime();
+    let nanoseconds = metadata.mtime_nsec();
     (metadata.ino(), metadata.size(), seconds, nanoseconds)
 }
 
@@ -98,7 +99,8 @@ impl Source for PasswdFile {
 
 /// Returns the users in a file, and the skipped lines' numbers with the reason.
 fn parse(text: &str, default_domain: Option<&str>) -> (Users, Vec<(usize, &'static str)>) {
-    let (mut users, mut skipped) = (Users::new(), Vec::new());
+    let mut users = Users::new();
+    let mut skipped = Vec::new();
     // Some editors write a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let text = text.replace("\r\n", "\n");

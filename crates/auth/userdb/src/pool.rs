@@ -83,7 +83,8 @@ impl<C> Pool<C> {
     ) -> Result<T, IdentityError> {
         let _permit = self.permits.acquire().await;
         let mut routes = self.routes().into_iter();
-        let (mut running, mut failure) = (FuturesUnordered::new(), IdentityError::NoServer);
+        let mut running = FuturesUnordered::new();
+        let mut failure = IdentityError::NoServer;
         loop {
             if let Some((server, route)) = routes.next() {
                 let started = attempt(route);

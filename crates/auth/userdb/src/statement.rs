@@ -30,7 +30,8 @@ impl FromStr for Statement {
         if spans.len().is_multiple_of(2) {
             return Err(PatternError::Quotation);
         }
-        let (mut parts, mut quotes) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut quotes = 0;
         for (index, span) in spans.into_iter().enumerate() {
             let pieces = pieces(span)?;
             if index % 2 == 0 {
@@ -73,7 +74,8 @@ impl Statement {
         query: &IdentityQuery,
         placeholder: fn(usize) -> String,
     ) -> (String, Vec<String>) {
-        let (mut text, mut values) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut values = Vec::new();
         for part in &self.0 {
             match part {
                 Part::Text(part) => text.push_str(part),

@@ -211,7 +211,8 @@ fn site(
     access: &AccessArguments,
     more: (SiteUidls, Option<Url>),
 ) -> Result<Site, Failure> {
-    let (is_remote, (uidls, scripts)) = (is_remote(location, &more), more);
+    let is_remote = is_remote(location, &more);
+    let (uidls, scripts) = more;
     let logins = [
         ("--master", access.master.is_some()),
         ("--password-file", access.password_file.is_some()),
@@ -286,11 +287,14 @@ impl Job {
     }
 
     async fn run(self, list: AccountList, arguments: &AccountsArguments) -> Result<ExitCode, Failure> {
-        let (mode, parallel) = (self.options.mode, usize::from(arguments.parallel));
+        let mode = self.options.mode;
+        let parallel = usize::from(arguments.parallel);
         if mode == Mode::Write {
             import::make_private(&self.state).or_exit(Exit::CannotCreate, self.state.display())?;
         }
-        let (job, progress, permits) = (&self, &Progress::default(), &Semaphore::new(parallel));
+        let job = &self;
+        let progress = &Progress::default();
+        let permits = &Semaphore::new(parallel);
         let mut show = Reporter::begin(&list, arguments.output, mode);
         let moves = list.accounts.iter().map(|account| async move {
             let moved = job.account(account, progress, permits).await;
@@ -329,7 +333,8 @@ impl Job {
             into.map_or("", MailboxName::as_str)
         );
         let path = self.state.join(import::file_name(account.address.as_str()));
-        let (location, mode) = (&self.site.location, self.options.mode);
+        let location = &self.site.location;
+        let mode = self.options.mode;
         let state = match (&self.direction, location) {
             // The manifest guards these.
             (Direction::Export, MailLocation::Maildir(_) | MailLocation::Mbox(..)) => {

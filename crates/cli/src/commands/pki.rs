@@ -109,7 +109,8 @@ fn issue(
             "kept the existing certificate, which is not due for renewal; delete it to get a new one",
         );
     }
-    let (chain, key) = (stored.files.chain, stored.files.key);
+    let chain = stored.files.chain;
+    let key = stored.files.key;
     output::print(&format!(
         "certificate: {}\nkey: {}\n",
         chain.display(),
@@ -136,7 +137,8 @@ fn require_ca(directory: &Path) -> Result<(), Failure> {
 }
 
 fn open(directory: &Path) -> Result<LocalCa, Failure> {
-    let (shown, is_new) = (directory.display(), !directory.join("ca.pem").exists());
+    let shown = directory.display();
+    let is_new = !directory.join("ca.pem").exists();
     let authority = LocalCa::open(directory, host::now()).or_exit(Exit::CannotCreate, &shown);
     let authority = authority.map_err(|failure| {
         if is_new {

@@ -219,8 +219,12 @@ async fn ask_witnesses(
     build: &Build,
     force: bool,
 ) -> Result<Witnessed, Failure> {
-    let (disk, mut witnessed) = (context.data.disk(), Witnessed::default());
-    witnessed.is_overruled = force;
+    let disk = context.data.disk();
+    let mut witnessed = Witnessed {
+        is_overruled: force,
+        ..Witnessed::default()
+    };
+
     // A recovery depends on neither file.
     if let Ok(Some(Contradiction::Superseded(takeover))) = replicas::recorded_contradiction(&*disk) {
         witnessed.takeover = takeover;

@@ -95,7 +95,8 @@ fn check_destination(destination: &Path) -> Result<(), Failure> {
             || path.ends_with("lost+found")
             || is_empty();
         if path.is_symlink() || !is_known {
-            let (destination, path) = (destination.display(), path.display());
+            let destination = destination.display();
+            let path = path.display();
             let line = format!("{destination}: the directory is not empty, and salvage did not write {path}");
             return Err(Failure::new(Exit::CannotCreate, line));
         }

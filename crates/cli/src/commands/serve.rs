@@ -26,7 +26,8 @@ pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build)
     let arguments = prepared.as_ref().unwrap_or(arguments);
     let sink = prepared.as_ref().map(demo::start_sink).transpose()?.flatten();
     let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, sink.clone(), warning));
-    let (own, overrides) = (arguments.clone(), serve.overrides());
+    let own = arguments.clone();
+    let overrides = serve.overrides();
     server::serve(&ServeOptions {
         build,
         load_settings: &|| commands::load(arguments, serve.overrides()),

@@ -105,10 +105,8 @@ impl Demo {
 
     /// Seeds the cluster and adds its second site, and returns the password.
     async fn prepare(&self) -> Result<String, Failure> {
-        let (socket, marker) = (
-            self.lines.admin_socket.as_deref(),
-            self.layout.data.join(SITE_ADDED_FILE),
-        );
+        let socket = self.lines.admin_socket.as_deref();
+        let marker = self.layout.data.join(SITE_ADDED_FILE);
         if marker.exists() {
             // The leaders may be in either site, and seeding knows only the first.
             super::health::wait(socket).await;

@@ -163,11 +163,9 @@ impl Destination<'_> {
 
     /// Commits a command in the account.
     pub async fn propose(&self, command: Command) -> Result<(), StoreError> {
-        let (subject, id, command) = (
-            &Subject::Account(self.account),
-            self.admin.new_request(),
-            &command,
-        );
+        let subject = &Subject::Account(self.account);
+        let id = self.admin.new_request();
+        let command = &command;
         let proposed = self.admin.at_leader(self.account, |node| async move {
             node.propose(subject.clone(), Some(id), command.clone()).await
         });

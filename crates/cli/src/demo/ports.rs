@@ -17,7 +17,8 @@ impl ReservedPorts {
     ///
     /// Fails if the address cannot be bound.
     pub fn pick<const N: usize>(&mut self, address: impl Into<IpAddr>) -> io::Result<[u16; N]> {
-        let (address, mut ports) = (SocketAddr::new(address.into(), 0), [0; N]);
+        let address = SocketAddr::new(address.into(), 0);
+        let mut ports = [0; N];
         for port in &mut ports {
             *port = self.reserve(address)?;
         }

@@ -152,7 +152,8 @@ impl<'a> Stage<'a> {
         mailbox: &str,
         count: u8,
     ) -> Result<(), StoreError> {
-        let (mut photos, group) = (self.photos.lock().await, self.admin.group_at(destination.account));
+        let mut photos = self.photos.lock().await;
+        let group = self.admin.group_at(destination.account);
         let stored = match photos.get(&group) {
             Some(stored) => *stored,
             None => destination.upload(&photo(), 240).await?,

@@ -165,8 +165,10 @@ impl ClusterState {
             let node = self.name(node);
             return Err(Refusal::Diverged { node, groups });
         }
-        let (mut at_risk, mut causes) = (BTreeSet::new(), BTreeSet::new());
-        let (mut last_copies, mut holder) = (BTreeSet::new(), None);
+        let mut at_risk = BTreeSet::new();
+        let mut causes = BTreeSet::new();
+        let mut last_copies = BTreeSet::new();
+        let mut holder = None;
         for (id, group) in &self.topology.groups {
             if matches!(disruption, Disruption::Replace(_)) && self.topology.is_disposable(*id) {
                 continue;
@@ -243,7 +245,8 @@ impl ClusterState {
 
     /// Fails unless a process with an empty disk may take the place of a node.
     fn check_replacement(&self, id: NodeId, counting: Counting) -> Result<(), Refusal> {
-        let (node, report) = (self.name(id), self.reports.get(&id));
+        let node = self.name(id);
+        let report = self.reports.get(&id);
         match report.and_then(|report| format_groups(&report.diverged)) {
             _ if self.state_of(id) == Some(NodeState::Lost) => Ok(()),
             _ if report.is_some_and(|report| report.reachable) => Err(Refusal::StillRuns { node }),
@@ -264,7 +267,8 @@ impl ClusterState {
     }
 
     fn no_space(&self, node: NodeId, group: GroupId) -> Refusal {
-        let (node, group) = (self.name(node), group.0);
+        let node = self.name(node);
+        let group = group.0;
         Refusal::NoSpace { node, group }
     }
 

@@ -206,10 +206,12 @@ impl ClusterState {
             && self.silent_site().is_some_and(|(_, other)| other == site)
             && self.leader(GroupId(0)).is_none()
         {
-            let (primary, site) = (self.topology.sites.primary.clone(), site.to_owned());
+            let primary = self.topology.sites.primary.clone();
+            let site = site.to_owned();
             return Err(Refusal::PrimarySilent { primary, site });
         }
-        let (sites, mut changed) = (&self.topology.sites, Some(self.topology.clone()));
+        let sites = &self.topology.sites;
+        let mut changed = Some(self.topology.clone());
         let switching = format_groups(&self.topology.switching_groups());
         match (
             change,
@@ -300,7 +302,8 @@ impl ClusterState {
                 .filter(|node| is_active(*node) && self.is_reachable(*node))
         };
         let voters = self.topology.groups.values().map(|group| group.voters().len());
-        let (count, wanted) = (nodes().count(), voters.max().unwrap_or(1));
+        let count = nodes().count();
+        let wanted = voters.max().unwrap_or(1);
         if count < wanted {
             let site = site.to_owned();
             return Err(Refusal::TooFewNodes { site, count, wanted });

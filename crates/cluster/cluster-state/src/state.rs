@@ -116,7 +116,8 @@ impl ClusterState {
     #[must_use]
     pub fn settings_mismatch(&self, node: NodeId) -> Option<String> {
         let mismatch = self.reports.get(&node)?.settings_mismatch.as_ref()?;
-        let (name, reference) = (self.name(node), self.name(mismatch.reference));
+        let name = self.name(node);
+        let reference = self.name(mismatch.reference);
         Some(format!(
             "{name} differs from {reference} in settings that must match: {}",
             mismatch.names.join(", ")

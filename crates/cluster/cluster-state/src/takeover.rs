@@ -23,7 +23,8 @@ impl ClusterState {
     /// # Errors
     /// If it is not one of two sites, the other still answers, or it lacks a group that is not to be restored.
     pub fn plan_takeover(&self, request: &TakeoverRequest) -> Result<TakeoverPlan, Refusal> {
-        let (topology, site) = (&self.topology, request.site.as_str());
+        let topology = &self.topology;
+        let site = request.site.as_str();
         if topology.sites.standby.is_none() || !topology.sites.contains(site) {
             return Err(self.no_such_site(site));
         }

@@ -140,7 +140,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (store, start, end) = (&*self, first(&range), end(&range));
+        let store = &*self;
+        let start = first(&range);
+        let end = end(&range);
         let reads = stream::try_unfold(start, move |next| async move {
             if next >= end {
                 return io::Result::Ok(None);

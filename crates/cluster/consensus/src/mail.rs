@@ -263,7 +263,8 @@ impl ReadRows for SubjectRows<'_> {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), RowsError> {
-        let (start, end) = (Bound::Included(start), Bound::Excluded(end));
+        let start = Bound::Included(start);
+        let end = Bound::Excluded(end);
         SubjectRows::scan(self, start, end, visit).map_err(|error| RowsError(error.to_string()))
     }
 }

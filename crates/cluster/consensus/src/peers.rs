@@ -142,8 +142,10 @@ impl Peers {
         let mut rounds = tokio::time::interval(self.options.ping_interval);
         // A node that was itself stalled must not declare the others dead.
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut pinged, mut transfers) = (FuturesUnordered::new(), FuturesUnordered::new());
-        let (mut balance, mut idle) = (LeaderBalancer::new(Instant::now()), None);
+        let mut pinged = FuturesUnordered::new();
+        let mut transfers = FuturesUnordered::new();
+        let mut balance = LeaderBalancer::new(Instant::now());
+        let mut idle = None;
         let mut log_bound = std::pin::pin!(self.bound_log());
         loop {
             tokio::select! {
@@ -284,7 +286,8 @@ impl Peers {
             payload: ping.encode_to_vec().into(),
         };
         // The same as the failure detection time.
-        let (transport, deadline) = (Arc::clone(&self.transport), self.options.ping_interval * 3);
+        let transport = Arc::clone(&self.transport);
+        let deadline = self.options.ping_interval * 3;
         Box::pin(async move {
             let response = transport.call(call, deadline).await;
             PingResult {
@@ -299,7 +302,8 @@ impl Peers {
         let response = pinged.response.clone();
         let pong = response
             .and_then(|response| wire::decode::<WirePong>(response, "a ping response").map_err(Error::from));
-        let (node, digest) = (pinged.node, pinged.listed.digest);
+        let node = pinged.node;
+        let digest = pinged.listed.digest;
         let mut table = self.table.lock();
         match &pong {
             Ok(pong) => {

@@ -126,7 +126,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn install_snapshot(&mut self, _: &SnapshotMeta, data: SnapshotHandle) -> io::Result<()> {
         // Make the snapshot current first. Recovery from any later crash finds it, along with tables that report
         // nothing as applied.
-        let (applier, snapshots) = (Arc::clone(&self.applier), Arc::clone(&self.snapshots));
+        let applier = Arc::clone(&self.applier);
+        let snapshots = Arc::clone(&self.snapshots);
         let load = move || applier.load(&snapshots, &*data.adopt(&snapshots)?);
         let loaded = self.writers.run(load).await;
         loaded

@@ -186,7 +186,8 @@ impl GroupTables {
         count_min: usize,
         wanted: &dyn Fn(&Subject) -> bool,
     ) -> Result<(Vec<Subject>, Option<Subject>), TablesError> {
-        let (after, all) = (keys::subject(after), KeyRange::prefix(keys::SUBJECTS));
+        let after = keys::subject(after);
+        let all = KeyRange::prefix(keys::SUBJECTS);
         let range = KeyRange::between(Bound::Excluded(&after), all.to());
         let mut found = Vec::new();
         for (row, count) in self.table.range(&range, Direction::Forward)?.zip(1..) {
@@ -208,7 +209,8 @@ impl GroupTables {
         last: &Subject,
         count_max: usize,
     ) -> Result<Vec<Subject>, TablesError> {
-        let (first, last) = (keys::subject(first), keys::subject(last));
+        let first = keys::subject(first);
+        let last = keys::subject(last);
         let range = KeyRange::between(Bound::Included(&first), Bound::Included(&last));
         let mut found = Vec::new();
         for row in self.table.range(&range, Direction::Forward)?.take(count_max) {

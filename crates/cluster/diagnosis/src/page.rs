@@ -92,7 +92,8 @@ fn problem(problem: &Problem) -> Html {
 }
 
 fn zones(cluster: &Diagnosis) -> Html {
-    let (topology, mut zones) = (&cluster.state.topology, BTreeMap::<_, Vec<Html>>::new());
+    let topology = &cluster.state.topology;
+    let mut zones = BTreeMap::<_, Vec<Html>>::new();
     for (id, node) in &topology.nodes {
         let place = (topology.is_remote(*id), node.site.as_str(), node.zone.as_str());
         zones
@@ -119,7 +120,8 @@ fn zones(cluster: &Diagnosis) -> Html {
 }
 
 fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
-    let (state, process) = (&cluster.state, cluster.report_of(id));
+    let state = &cluster.state;
+    let process = cluster.report_of(id);
     let (mood, condition) = match state.reports.get(&id) {
         _ if node.state == NodeState::Lost => ("problem", "lost".to_owned()),
         Some(report) if !report.reachable => ("problem", format!("unreachable for {}", span(report.silent))),
@@ -193,7 +195,8 @@ fn groups(cluster: &Diagnosis) -> Html {
 }
 
 fn group_row(cluster: &Diagnosis, id: GroupId, group: &Group) -> [Html; 5] {
-    let (state, voters) = (&cluster.state, group.voters());
+    let state = &cluster.state;
+    let voters = group.voters();
     let leader = match state.leader(id) {
         Some((node, _)) => text(state.name(node)),
         None => element("b", "problem", [text("none")]),

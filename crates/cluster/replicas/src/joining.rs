@@ -149,7 +149,8 @@ impl<'a> JoiningNode<'a> {
                     "this node is not in `cluster.nodes`; it will join their cluster"
                 );
             }
-            let (mut is_logged, mut majority_since) = (false, None);
+            let mut is_logged = false;
+            let mut majority_since = None;
             loop {
                 let descriptions = self.poll_seeds().await;
                 let known = descriptions
@@ -241,7 +242,8 @@ impl<'a> JoiningNode<'a> {
 
     /// Gives an operator's command to the other listed nodes, without which this one has no quorum.
     async fn pass_request_on(&self) {
-        let (nodes, command) = (self.nodes.seeds().await, codec::encode_command(&Command::Begin));
+        let nodes = self.nodes.seeds().await;
+        let command = codec::encode_command(&Command::Begin);
         let submission = Submission {
             command,
             force: false,
@@ -281,7 +283,9 @@ impl<'a> JoiningNode<'a> {
     ) -> BoxFuture<'b, Result<Placement, StartError>> {
         Box::pin(async move {
             let command = Command::Announce(announcement.clone());
-            let (mut last_rejection, mut has_failed, mut replaces_disk) = (None, false, false);
+            let mut last_rejection = None;
+            let mut has_failed = false;
+            let mut replaces_disk = false;
             loop {
                 self.await_support_for(announcement).await;
                 match self.access.submit(&command).await {

@@ -82,7 +82,8 @@ impl Pool {
 
     /// Waits for a thread, and runs a job on it.
     fn queue(&self, job: Job, admitted: OwnedSemaphorePermit) -> BoxFuture<'static, Result<(), StoreError>> {
-        let (mode, running) = (self.mode, Arc::clone(&self.running));
+        let mode = self.mode;
+        let running = Arc::clone(&self.running);
         independently(Box::pin(async move {
             let running = running.acquire_owned().await;
             let job = move || {

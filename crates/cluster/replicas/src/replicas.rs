@@ -203,7 +203,8 @@ impl Replicas {
         placement: Placement,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let (disk, blocking) = (Arc::clone(&parts.groups.disk), parts.groups.blocking.clone());
+            let disk = Arc::clone(&parts.groups.disk);
+            let blocking = parts.groups.blocking.clone();
             let read = blocking.run({
                 let disk = Arc::clone(&disk);
                 move || Persisted::read(&*disk)
@@ -338,7 +339,8 @@ impl Replicas {
                 // It is being removed.
                 return Ok(());
             }
-            let (group, action) = (failure.group, failure.recovery_action());
+            let group = failure.group;
+            let action = failure.recovery_action();
             if action == RecoveryAction::Quarantine {
                 return self.quarantine(&failure).await;
             }

@@ -177,11 +177,10 @@ pub trait Replication: Send + Sync + 'static {
     /// When the log cannot be read.
     async fn applied_after(
         &self,
-        group: GroupId,
-        after: LogPosition,
-        bytes_max: usize,
+        _group: GroupId,
+        _after: LogPosition,
+        _bytes_max: usize,
     ) -> Result<Option<MailEntries>, StoreError> {
-        let (_, _, _) = (group, after, bytes_max);
         Err(StoreError::unavailable("this storage has no log"))
     }
 
@@ -189,8 +188,7 @@ pub trait Replication: Send + Sync + 'static {
     ///
     /// # Errors
     /// When no leader responds.
-    async fn rows_at_leader(&self, group: GroupId, account: AccountId) -> Result<MemoryRows, StoreError> {
-        let (_, _) = (group, account);
+    async fn rows_at_leader(&self, _group: GroupId, _account: AccountId) -> Result<MemoryRows, StoreError> {
         Err(StoreError::unavailable("this storage has no peers"))
     }
 

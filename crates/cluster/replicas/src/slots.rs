@@ -76,7 +76,8 @@ impl SlotMoveCache {
         let mut all = self.scans.lock();
         let (of, scans) = all.entry(group).or_insert_with(|| (moving, Arc::default()));
         if *of != moving {
-            (*of, *scans) = (moving, Arc::default());
+            *of = moving;
+            *scans = Arc::default();
         }
         Arc::clone(scans)
     }

@@ -27,7 +27,8 @@ pub trait AddressSources: Send + Sync {
 
 /// Runs address discovery whenever a storage node is unreachable at its known address. Never returns.
 pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) {
-    let (mut search, mut rounds) = (UnreachableNodes::default(), 0_u32);
+    let mut search = UnreachableNodes::default();
+    let mut rounds = 0_u32;
     loop {
         let missed = book.unreachable_nodes().await;
         rounds = if search.update(missed, Instant::now()) {

@@ -137,7 +137,8 @@ struct NodeResponses<T> {
 
 impl<T> NodeResponses<T> {
     fn of(results: Vec<(String, Result<T, StoreError>)>, log_message: &'static str) -> Self {
-        let (mut answers, mut failures) = (Vec::new(), Vec::new());
+        let mut answers = Vec::new();
+        let mut failures = Vec::new();
         for (name, result) in results {
             match result {
                 Ok(answer) => answers.push(answer),

@@ -241,7 +241,8 @@ impl RetryingExchange {
         let mut attempts = router.attempts();
         let (params, exchange) = match ExchangeParams::resume(router, &request, &mut attempts).await? {
             Some((account, exchange)) => {
-                let (router, account) = (router.clone(), Some(account));
+                let router = router.clone();
+                let account = Some(account);
                 (
                     ExchangeParams {
                         router,

@@ -238,7 +238,8 @@ async fn deliver_one(
         Ok(content) => content,
         Err(error) => return DeliveryOutcome::Deferred(error.clone()),
     };
-    let (account, detail) = (recipient.account, recipient.detail.as_deref());
+    let account = recipient.account;
+    let detail = recipient.detail.as_deref();
     let mut attempts = router.attempts().of_delivery();
     let delivered = router
         .at_leader_within(&mut attempts, account, |node| async move {

@@ -165,11 +165,13 @@ impl Job {
     /// Waits until the nodes know the topology of an epoch, and returns the newest. Fails if one has no bucket.
     async fn known_to_nodes(&mut self, epoch: Epoch, needs_all: bool) -> Result<Arc<Topology>, StoreError> {
         for _ in 0..PAUSES_MAX {
-            let (mut newest, mut oldest) = (epoch.0, epoch.0);
+            let mut newest = epoch.0;
+            let mut oldest = epoch.0;
             for (node, access) in self.router.bucket_access(None, false).await {
                 let cause = match access {
                     Ok(access) if access.is_configured => {
-                        (newest, oldest) = (newest.max(access.epoch), oldest.min(access.epoch));
+                        newest = newest.max(access.epoch);
+                        oldest = oldest.min(access.epoch);
                         continue;
                     }
                     Ok(_) => format!("`offload.destination` is not set on {node}"),
@@ -316,7 +318,8 @@ impl Job {
             until_silent.map(move |step| (index, step)).boxed()
         });
         let mut steps = stream::select_all(streams);
-        let (mut latest, mut total) = (vec![OffloadProgress::default(); steps.len()], earlier.clone());
+        let mut latest = vec![OffloadProgress::default(); steps.len()];
+        let mut total = earlier.clone();
         while let Some((index, step)) = steps.next().await {
             latest[index] = step;
             total = latest.iter().fold(earlier.clone(), OffloadProgress::plus);

@@ -73,7 +73,8 @@ impl Router {
     ) -> Result<Box<dyn DeliveryUpload>, StoreError> {
         let delivery = self.backends().delivery.clone();
         let delivery = delivery.ok_or(StoreError::unavailable("delivery to backends is not configured"))?;
-        let (mut positions, mut local) = (Vec::new(), Vec::new());
+        let mut positions = Vec::new();
+        let mut local = Vec::new();
         let mut remote = RemoteRecipients::new();
         for (position, recipient) in recipients.iter().enumerate() {
             match &recipient.backend {

@@ -185,7 +185,8 @@ impl Pieces for ContentPieces {
             continued: self.is_within_range.then_some(piece.first),
             cut,
         };
-        let (origin, ticket) = (self.origin.clone(), self.ticket.clone());
+        let origin = self.origin.clone();
+        let ticket = self.ticket.clone();
         let open = Box::pin(async move {
             let chunks = match ticket {
                 Some(ticket) => hedged_content(origin, ticket, piece),
@@ -218,7 +219,8 @@ struct Cut {
 }
 
 fn first_ranges(remaining: &RemainingRanges, mut bytes: u64) -> (RemainingRanges, Option<Cut>) {
-    let (mut ranges, mut cut) = (Vec::new(), None);
+    let mut ranges = Vec::new();
+    let mut cut = None;
     for (range, index) in remaining.ranges.iter().zip(remaining.first..) {
         if bytes == 0 {
             break;

@@ -217,7 +217,9 @@ impl<P: Pieces> Reader<P> {
 
     /// Moves a piece to the queue without ever waiting for the consumer, who gets whatever it takes meanwhile.
     async fn drain(&mut self, mut piece: Items<P::Item>, consumer: Option<&mpsc::Sender<Batch<P::Item>>>) {
-        let (waits, began, mut received) = (self.shared.waits.clone(), Instant::now(), 0);
+        let waits = self.shared.waits.clone();
+        let began = Instant::now();
+        let mut received = 0;
         let receive = async {
             // The size of a piece is an estimate. What is cut off here becomes part of the next.
             while received <= 2 * self.piece_bytes {
@@ -256,7 +258,8 @@ impl<P: Pieces> Reader<P> {
     }
 
     fn take_batch(&mut self) -> Batch<P::Item> {
-        let (mut batch, mut bytes) = (Batch::new(), 0);
+        let mut batch = Batch::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(next) = self.queue.pop_front()
         {

@@ -233,7 +233,8 @@ impl RequestLimiter {
 impl Admitted {
     /// Returns when the attempt must be abandoned. It is polled beside the request.
     pub(crate) async fn expired(&mut self, attempts: &Attempts) {
-        let (now, deadline) = (Instant::now(), attempts.response_deadline());
+        let now = Instant::now();
+        let deadline = attempts.response_deadline();
         if self.place.is_some() {
             sleep_until(deadline.min(now + PLACE_TIME_MAX)).await;
             self.place = None;

@@ -101,7 +101,9 @@ impl Source<UidSet> {
                 .attempts()
                 .of_session(self.origin.caller.session)
         });
-        let (caller, mailbox, remaining) = (&self.origin.caller, self.origin.mailbox, &self.remaining);
+        let caller = &self.origin.caller;
+        let mailbox = self.origin.mailbox;
+        let remaining = &self.remaining;
         self.origin
             .router
             .at_leader_within(attempts, caller.owner, |node| async move {
@@ -181,7 +183,9 @@ impl Source<RemainingRanges> {
                 .attempts()
                 .of_session(self.origin.caller.session)
         });
-        let (caller, mailbox, ranges) = (&self.origin.caller, self.origin.mailbox, &self.remaining.ranges);
+        let caller = &self.origin.caller;
+        let mailbox = self.origin.mailbox;
+        let ranges = &self.remaining.ranges;
         self.origin
             .router
             .at_leader_within(attempts, caller.owner, |node| async move {

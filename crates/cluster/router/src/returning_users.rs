@@ -29,7 +29,8 @@ impl ReturningUsers {
         if name_in(request).as_ref() != Some(&login.address) {
             return;
         }
-        let (key, mut accounts) = (key(&login.address), self.0.lock());
+        let key = key(&login.address);
+        let mut accounts = self.0.lock();
         if accounts.len() >= USERS_MAX && !accounts.contains_key(&key) {
             // Forgets a random eighth.
             accounts.retain(|other, _| other % 8 != key % 8);

@@ -162,7 +162,8 @@ impl TopologyAccess {
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         let KnownNodes { hosts, others } = self.known_nodes();
         let mut candidates: VecDeque<_> = hosts.into_iter().chain(others).collect();
-        let (mut hints_left, mut seeds_left) = (HINTS_MAX, true);
+        let mut hints_left = HINTS_MAX;
+        let mut seeds_left = true;
         let mut refusal = StoreError::unavailable("group 0 has no leader yet; see `facteur cluster status`");
         loop {
             if candidates.is_empty() && std::mem::take(&mut seeds_left) {

@@ -39,7 +39,8 @@ impl Router {
         command: TransferCommand,
     ) -> Result<TransferOutcome, StoreError> {
         // The transfer has its own id, which the account retains longer than a request id.
-        let (subject, command) = (&Subject::Account(account), &Command::Transfer(command));
+        let subject = &Subject::Account(account);
+        let command = &Command::Transfer(command);
         let reply = self.at_leader(account, |node| async move {
             node.propose(subject.clone(), None, command.clone()).await
         });

@@ -113,7 +113,8 @@ impl SpooledUpload {
         }
         tracing::debug!(node = self.node, %error, "upload failed; retrying on another node");
         self.attempts.get_or_insert_with(|| self.router.attempts());
-        let (group, node) = (self.group(), std::mem::take(&mut self.node));
+        let group = self.group();
+        let node = std::mem::take(&mut self.node);
         self.router.note_response(&node, Some(&error));
         match error {
             StoreError::NotLeader { hint } => self.router.follow(group, &node, hint, &mut self.candidates),

@@ -343,7 +343,8 @@ async fn serve_fetch_batch(
 
 async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent) -> Result<(), StoreError> {
     let packed_bytes: u64 = content.chunks.iter().map(|chunk| u64::from(chunk.size)).sum();
-    let (group, size) = (GroupId(content.group), content.octets.len() as u64 + packed_bytes);
+    let group = GroupId(content.group);
+    let size = content.octets.len() as u64 + packed_bytes;
     let packed = content
         .chunks
         .into_iter()

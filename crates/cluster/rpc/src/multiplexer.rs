@@ -131,7 +131,8 @@ impl<Q: Send + 'static, A: NumberedResponse> Multiplexer<Q, A> {
     fn begin(&self, first: ByNumber<A>) -> OpenStream<Q, A> {
         let (queue, calls) = mpsc::channel(QUEUED_MAX);
         let pending = Arc::new(PendingCalls(Mutex::new(Some(first))));
-        let (opened, waiting) = ((self.open)(ReceiverStream::new(calls)), Arc::clone(&pending));
+        let opened = (self.open)(ReceiverStream::new(calls));
+        let waiting = Arc::clone(&pending);
         let mut listener = JoinSet::new();
         listener.spawn(async move {
             let end = waiting.listen(opened).await;

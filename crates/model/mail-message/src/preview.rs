@@ -57,7 +57,8 @@ fn first_words(
         Format::Html => TextDecoder::for_html(node.encoding(), charset),
         Format::Plain => TextDecoder::new(node.encoding(), charset),
     };
-    let (mut line, mut text) = (Line::default(), String::new());
+    let mut line = Line::default();
+    let mut text = String::new();
     for at in (start..end).step_by(READ_BYTES) {
         let bytes = message.start_of(Span::between(at, end), READ_BYTES);
         *budget = budget.saturating_sub(bytes.len());

@@ -107,7 +107,8 @@ impl ThreadMessages {
         let begins: Vec<usize> = begins.collect();
         let mut picked = Self::compared_by(self.casemap);
         for index in indexes {
-            let (message, begin) = (self.messages[*index], begins[*index]);
+            let message = self.messages[*index];
+            let begin = begins[*index];
             let references = &self.references[begin..begin + message.references as usize];
             picked.references.extend_from_slice(references);
             picked.messages.push(message);
@@ -175,7 +176,8 @@ fn numbered<T: Ord + Copy>(values: impl Iterator<Item = T>) -> (Vec<u32>, usize)
     let mut sorted: Vec<(T, u32)> = values.zip(0..).collect();
     sorted.sort_unstable();
     let mut numbers = vec![0; sorted.len()];
-    let (mut count, mut last) = (0, None);
+    let mut count = 0;
+    let mut last = None;
     for (value, at) in sorted {
         count += u32::from(last != Some(value));
         last = Some(value);

@@ -239,7 +239,8 @@ impl DomainChange {
 
     /// Applies the change.
     pub fn apply_to(&self, settings: &mut DomainSettings) {
-        let (new, defaults) = (&self.settings, &mut settings.default_limits);
+        let new = &self.settings;
+        let defaults = &mut settings.default_limits;
         for field in &self.fields {
             match field {
                 DomainField::DefaultStorage => defaults.storage_bytes = new.default_limits.storage_bytes,

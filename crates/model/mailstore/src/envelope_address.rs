@@ -141,7 +141,8 @@ impl Reading<'_> {
     }
 
     fn followed_by(&self, suffix: &str) -> EnvelopeAddress {
-        let (user, at_domain) = (self.user.to_lowercase(), self.at_domain.to_lowercase());
+        let user = self.user.to_lowercase();
+        let at_domain = self.at_domain.to_lowercase();
         EnvelopeAddress(format!("{user}{suffix}{at_domain}").into())
     }
 }
@@ -154,7 +155,8 @@ impl From<Address> for EnvelopeAddress {
 
 /// Removes the quotes around a local part. Returns `None` if it has none.
 fn unquoted(text: &str) -> Option<String> {
-    let (mut rest, mut local) = (text.strip_prefix('"')?.chars(), String::new());
+    let mut rest = text.strip_prefix('"')?.chars();
+    let mut local = String::new();
     loop {
         match rest.next()? {
             '"' => return Some(local + rest.as_str()),

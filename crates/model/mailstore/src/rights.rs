@@ -119,10 +119,8 @@ impl Rights {
     /// Returns the flags that these rights allow changing, including keywords (RFC 4314 §4).
     #[must_use]
     pub const fn changeable_flags(self) -> FlagBits {
-        let (seen, deleted) = (
-            FlagBits::system(SystemFlag::Seen),
-            FlagBits::system(SystemFlag::Deleted),
-        );
+        let seen = FlagBits::system(SystemFlag::Seen);
+        let deleted = FlagBits::system(SystemFlag::Deleted);
         let mut flags = FlagBits::EMPTY;
         if self.contains(Self::WRITE) {
             flags = FlagBits(u128::MAX).without(seen).without(deleted);

@@ -77,7 +77,8 @@ impl UidSet {
 
     /// Adds a range, both ends included; their order does not matter.
     pub fn insert_range(&mut self, one: Uid, other: Uid) {
-        let (mut first, mut last) = (one.min(other), one.max(other));
+        let mut first = one.min(other);
+        let mut last = one.max(other);
         // Fast path: most sets are built in ascending order.
         if let Some(top) = self.ranges.last_mut().filter(|top| top.1 < first) {
             if top.1.next() == Some(first) {
@@ -111,7 +112,8 @@ impl UidSet {
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         let mut result = Self::new();
-        let (mut left, mut right) = (self.ranges().peekable(), other.ranges().peekable());
+        let mut left = self.ranges().peekable();
+        let mut right = other.ranges().peekable();
         while let (Some(a), Some(b)) = (left.peek().copied(), right.peek().copied()) {
             if a.0.max(b.0) <= a.1.min(b.1) {
                 result.insert_range(a.0.max(b.0), a.1.min(b.1));

@@ -112,7 +112,8 @@ fn quoted_printable(text: &[u8]) -> Vec<u8> {
     while let Some((byte, behind)) = rest.split_first() {
         if let Some(next_line) = rest.strip_prefix(b"\r\n") {
             out.extend_from_slice(b"\r\n");
-            (line_len, rest) = (0, next_line);
+            line_len = 0;
+            rest = next_line;
             continue;
         }
         let ends_line = behind.starts_with(b"\r\n");

@@ -114,7 +114,8 @@ impl Topology {
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
             Command::TakeOver(number) if number > self.takeover => {
-                (self.takeover, self.is_rolled_back) = (number, false);
+                self.takeover = number;
+                self.is_rolled_back = false;
                 self.epoch = self.epoch.max(Epoch(number.0));
                 self.backup.take_over();
             }
@@ -350,7 +351,8 @@ impl Topology {
             if group.replicas.is_empty() {
                 return Err(Rejection::LastReplica);
             }
-            (group.founder, group.change) = (None, None);
+            group.founder = None;
+            group.change = None;
             group.filling.clear();
             group.incoming.clear();
         }

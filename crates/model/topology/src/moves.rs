@@ -56,7 +56,8 @@ impl Topology {
             return Err(Rejection::Invalid);
         }
         let voters = |group: GroupId| self.groups.get(&group).map(|group| group.voters().len());
-        let (held_by, wanted_by) = (voters(from), voters(to).ok_or(Rejection::NoSuchGroup)?);
+        let held_by = voters(from);
+        let wanted_by = voters(to).ok_or(Rejection::NoSuchGroup)?;
         if held_by > Some(wanted_by) {
             // A newly created group must grow first: mail must not end up with fewer replicas.
             return Err(Rejection::Busy);

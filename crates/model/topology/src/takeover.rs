@@ -116,7 +116,9 @@ impl Topology {
                 after.groups.insert(id, group);
             }
         }
-        (after.takeover, after.epoch, after.is_rolled_back) = (number, Epoch(number.0), false);
+        after.takeover = number;
+        after.epoch = Epoch(number.0);
+        after.is_rolled_back = false;
         after
     }
 
@@ -173,7 +175,9 @@ impl SlotMove {
     #[must_use]
     pub fn settling_steps(&self, moving: MoveId, takeover: Takeover) -> Vec<(GroupId, SlotCommand)> {
         // The groups may have acted on a decision that was lost. A later move, which copies nothing, takes the slots back.
-        let (from, to, back) = (self.from, self.to, MoveId(takeover.0));
+        let from = self.from;
+        let to = self.to;
+        let back = MoveId(takeover.0);
         let steps = match self.outcome {
             MoveOutcome::Open => Vec::new(),
             MoveOutcome::Done(Epoch(epoch)) => vec![

@@ -95,11 +95,12 @@ async fn list_aliases(
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<HeldAddress>>, Problem> {
-    let (limit, cursor) = (paging.limit()?, |text| {
+    let limit = paging.limit()?;
+    let cursor = |text| {
         Address::parse(text)
             .filter(|alias| alias.domain().is_some())
             .ok_or_else(input::not_a_cursor)
-    });
+    };
     let after = paging.after.as_deref().map(cursor).transpose()?;
     let aliases = ports
         .domain_aliases(&path.name()?, after, Some(u64::from(limit) + 1))

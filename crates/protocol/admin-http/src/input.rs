@@ -87,7 +87,8 @@ fn bytes_max(uri: &Uri) -> usize {
 }
 
 pub(crate) async fn read(body: axum::body::Body, bytes_max: usize) -> Result<Vec<u8>, Problem> {
-    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::new();
     while let Some(chunk) = chunks.next().await {
         bytes.extend_from_slice(&chunk.map_err(|error| Problem::malformed(error.to_string()))?);
         if bytes.len() > bytes_max {

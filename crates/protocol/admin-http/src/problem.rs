@@ -112,7 +112,8 @@ impl From<StoreError> for Problem {
 
 impl From<Rejection> for Problem {
     fn from(rejection: Rejection) -> Self {
-        let (missing, conflict) = (StatusCode::NOT_FOUND, StatusCode::CONFLICT);
+        let missing = StatusCode::NOT_FOUND;
+        let conflict = StatusCode::CONFLICT;
         let (status, code) = match rejection {
             Rejection::NoSuchAccount => (missing, "no_such_account"),
             Rejection::NoSuchAddress => (missing, "no_such_alias"),

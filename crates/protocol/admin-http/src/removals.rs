@@ -136,7 +136,8 @@ async fn totals(
     scope: &AccountScope,
     is_count: bool,
 ) -> Totals {
-    let (mut totals, mut last) = (Removal::default(), None);
+    let mut totals = Removal::default();
+    let mut last = None;
     while let Some(step) = steps.try_next().await? {
         if let Some(failure) = step.failure.as_ref().filter(|_| step.account.is_empty()) {
             // The end of the page is not known.

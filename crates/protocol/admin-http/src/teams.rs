@@ -173,10 +173,8 @@ async fn update_team(
     Path(path): Path<TeamPath>,
     Body(update): Body<TeamUpdate>,
 ) -> Result<Json<Team>, Problem> {
-    let (team, removed) = (
-        input::account(&path.team)?,
-        input::stored_targets("remove", &update.remove, TEAM_TARGETS_MAX)?,
-    );
+    let team = input::account(&path.team)?;
+    let removed = input::stored_targets("remove", &update.remove, TEAM_TARGETS_MAX)?;
     let replaced = input::targets(
         "targets",
         update.targets.as_deref().unwrap_or_default(),

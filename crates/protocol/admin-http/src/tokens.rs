@@ -121,11 +121,9 @@ async fn list_tokens(
     headers: HeaderMap,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Token>>, Problem> {
-    let (caller, topology, limit) = (
-        shared.staff_token(&headers).await?,
-        shared.topology()?,
-        paging.limit()?,
-    );
+    let caller = shared.staff_token(&headers).await?;
+    let topology = shared.topology()?;
+    let limit = paging.limit()?;
     let mut tokens: Vec<_> = visible_tokens(&topology, &caller)
         .filter(|token| Some(&token.name) > paging.after.as_ref())
         .collect();
@@ -147,7 +145,8 @@ async fn create_token(
     Body(new): Body<NewToken>,
 ) -> Result<(StatusCode, Json<CreatedToken>), Problem> {
     recency.require()?;
-    let (caller, environment) = (shared.staff_token(&headers).await?, &shared.parts.environment);
+    let caller = shared.staff_token(&headers).await?;
+    let environment = &shared.parts.environment;
     if !ApiToken::is_valid_name(&new.name) {
         return Err(Problem::invalid(
             "`name` must have 1 to 64 letters, digits and .-_@",
@@ -156,12 +155,11 @@ async fn create_token(
     let role = AdminRole::ALL.into_iter().find(|role| role.as_str() == new.role);
     let role = role
         .ok_or_else(|| Problem::invalid("`role` must be site-admin, domain-admin, help-desk or read-only"))?;
-    let (created, given) = (
-        environment.now(),
-        new.expires
-            .map(|text| input::time("expires", &text))
-            .transpose()?,
-    );
+    let created = environment.now();
+    let given = new
+        .expires
+        .map(|text| input::time("expires", &text))
+        .transpose()?;
     if given.is_some_and(|expires| expires <= created) {
         return Err(Problem::invalid("`expires` is in the past"));
     }

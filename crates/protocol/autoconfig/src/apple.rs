@@ -8,7 +8,8 @@ const DOCTYPE: &str = "<!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \
 
 /// Returns the profile for an address, or `None` unless there is both an incoming and an outgoing server.
 pub(crate) fn document(offers: &AdvertisedServers, address: &str) -> Option<String> {
-    let (incoming, outgoing) = (offers.incoming().next()?, offers.outgoing().next()?);
+    let incoming = offers.incoming().next()?;
+    let outgoing = offers.outgoing().next()?;
     let kind = match incoming.service {
         Service::Pop3 => "EmailTypePOP",
         Service::Imap | Service::Submission | Service::ManageSieve => "EmailTypeIMAP",

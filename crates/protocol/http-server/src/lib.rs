@@ -100,7 +100,8 @@ impl HttpServer {
     pub fn serve_listener(&self, listener: Listener, security: Security) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let serve = |stream, peer| {
-                let (server, security) = (self.clone(), security.clone());
+                let server = self.clone();
+                let security = security.clone();
                 self.connections
                     .spawn(async move { server.serve(stream, peer, security).await });
             };

@@ -112,7 +112,8 @@ impl AccountStore {
             }
             let reply = store
                 .call("submit", |caller| {
-                    let (command, contents) = (command.clone(), contents.clone());
+                    let command = command.clone();
+                    let contents = contents.clone();
                     async move {
                         if contents.is_empty() {
                             mail.submit(&caller, request, command).await
@@ -375,7 +376,8 @@ impl AccountStore {
     }
 
     pub(crate) async fn upload(self: &Arc<Self>, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        let (mail, store) = (&self.services.mail, Arc::clone(self));
+        let mail = &self.services.mail;
+        let store = Arc::clone(self);
         self.call("upload", |caller| async move { mail.upload(&caller, size).await })
             .await
             .map(|upload| session_upload(upload, move || store.caller()))

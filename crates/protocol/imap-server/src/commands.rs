@@ -488,7 +488,8 @@ fn refused(connection: &Connection, error: WireError, found: Found) -> Completio
 
 /// Returns the rejection of a command that is not permitted in the current state.
 fn refusal(connection: &Connection, body: &CommandBody) -> Option<Completion> {
-    let (spec, offer) = (body.kind().spec(), connection.offer());
+    let spec = body.kind().spec();
+    let offer = connection.offer();
     if let Err(error) = spec.check(connection.session.state(), |capability| offer.has(capability)) {
         return Some(not_permitted(connection, spec, error));
     }

@@ -234,7 +234,8 @@ pub(crate) fn discard_bytes_max(options: &ProxyOptions) -> u64 {
 
 /// Returns the framer's buffering limits.
 pub(crate) fn limits(options: &ProxyOptions, logged_in: bool) -> Limits {
-    let (before, after) = (&options.before_login, &options.command);
+    let before = &options.before_login;
+    let after = &options.command;
     if logged_in {
         return Limits {
             line_bytes_max: after.line_bytes_max,

@@ -66,7 +66,8 @@ impl Language {
     /// Returns a text's translation, if the table has it.
     pub(crate) fn translated(self, text: &str) -> Option<Cow<'static, str>> {
         TEXTS.iter().find_map(|known| {
-            let (english, own) = (known.in_language(Self::English)?, known.in_language(self)?);
+            let english = known.in_language(Self::English)?;
+            let own = known.in_language(self)?;
             substitute(own, english, text)
         })
     }

@@ -49,7 +49,8 @@ enum Root {
 
 impl BlobName {
     pub(crate) fn of_email(id: EmailId) -> Self {
-        let (root, parts) = (Root::Email(id), Vec::new());
+        let root = Root::Email(id);
+        let parts = Vec::new();
         Self { root, parts }
     }
 
@@ -134,10 +135,8 @@ impl Blob {
 
     /// Reads all of it. The result holds its memory.
     pub(crate) async fn read(mut self, memory: &Reservation) -> Result<Bytes, MethodError> {
-        let (reserved, mut data) = (
-            memory.sibling(self.bytes_max)?,
-            Vec::with_capacity(self.bytes_max),
-        );
+        let reserved = memory.sibling(self.bytes_max)?;
+        let mut data = Vec::with_capacity(self.bytes_max);
         while let Some(piece) = self.pieces.try_next().await? {
             data.extend_from_slice(&piece);
         }
@@ -280,7 +279,8 @@ impl User {
         email: &Email,
         spans: &[Span],
     ) -> Result<BoxStream<Result<(usize, Bytes), StoreError>>, StoreError> {
-        let (copy, mail) = (email.copies.first().ok_or(GONE)?, &self.service.parts.mail);
+        let copy = email.copies.first().ok_or(GONE)?;
+        let mail = &self.service.parts.mail;
         let range = |span: &Span| ContentRange {
             uid: copy.uid,
             offset: span.start(),
@@ -324,10 +324,11 @@ impl User {
         if !is_authentic || self.service.now().saturating_sub(time) > age_max {
             return Ok(None);
         }
-        let (session, emails): (Arc<Session>, _) =
-            (Arc::clone(&self.session), Arc::clone(&self.service.parts.emails));
+        let session: Arc<Session> = Arc::clone(&self.session);
+        let emails = Arc::clone(&self.service.parts.emails);
         let pieces = try_unfold(0, move |offset: u32| {
-            let (session, emails) = (Arc::clone(&session), Arc::clone(&emails));
+            let session = Arc::clone(&session);
+            let emails = Arc::clone(&emails);
             async move {
                 if offset >= upload.size {
                     return Ok(None);
@@ -358,7 +359,8 @@ impl User {
 
     /// Makes content durable on a majority. It is collected unless a message comes to reference it.
     pub(crate) async fn store(&self, content: Bytes) -> Result<StoredBlob, StoreError> {
-        let (mail, content) = (&self.service.parts.mail, &content);
+        let mail = &self.service.parts.mail;
+        let content = &content;
         self.call("upload", |caller| async move {
             store_content(mail.upload(&caller, content.len() as u64).await?, content.clone()).await
         })
@@ -367,10 +369,8 @@ impl User {
 
     /// Returns the ID of an upload, which only this account can use.
     pub(crate) fn name_upload(&self, key: &[u8], upload: StoredBlob) -> BlobName {
-        let (root, parts) = (
-            Root::Upload(upload_id(key, upload, self.service.now())),
-            Vec::new(),
-        );
+        let root = Root::Upload(upload_id(key, upload, self.service.now()));
+        let parts = Vec::new();
         BlobName { root, parts }
     }
 }

@@ -69,7 +69,8 @@ impl<'a> Call<'a> {
 
     /// Begins the next call, and returns the memory that is in use before it.
     pub(crate) fn begin(&mut self) -> usize {
-        (self.may_have_changed, self.implicit_response) = (false, None);
+        self.may_have_changed = false;
+        self.implicit_response = None;
         self.user = &self.accounts[0];
         self.memory.bytes()
     }
@@ -131,7 +132,9 @@ impl<'a> Call<'a> {
         guard: Guard,
         context: logins::ChangeContext,
     ) -> Result<Reply, Failure> {
-        let (user, request, sent) = (self.user, self.next_request(), &command);
+        let user = self.user;
+        let request = self.next_request();
+        let sent = &command;
         let parts = &user.service.parts;
         let guard = &guard;
         let submitted = user.call("submit", |caller| async move {
@@ -209,7 +212,8 @@ impl User {
     }
 
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
-        let (emails, selection) = (&self.service.parts.emails, &selection);
+        let emails = &self.service.parts.emails;
+        let selection = &selection;
         Ok(self
             .call("snapshot", |caller| async move {
                 emails.snapshot(&caller, selection).await

@@ -98,10 +98,8 @@ impl Credentials {
         match self {
             Self::Basic(pair) => {
                 let mut halves = pair.splitn(2, |byte| *byte == b':');
-                let (user, password) = (
-                    halves.next().unwrap_or_default(),
-                    halves.next().unwrap_or_default(),
-                );
+                let user = halves.next().unwrap_or_default();
+                let password = halves.next().unwrap_or_default();
                 begin(Mechanism::Plain).password(user, password, None).await
             }
             Self::Bearer(token) => begin(Mechanism::OAuthBearer).token(token).await,

@@ -32,7 +32,8 @@ pub(crate) fn local(date: SentDate) -> String {
 
 pub(crate) fn parse(text: &str) -> Option<SentDate> {
     let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
-    let (time, offset): (Timestamp, _) = (text.parse().ok()?, pieces.to_numeric_offset()?);
+    let time: Timestamp = text.parse().ok()?;
+    let offset = pieces.to_numeric_offset()?;
     Some(SentDate {
         unix_seconds: time.as_second(),
         offset_minutes: i16::try_from(offset.seconds() / 60).ok()?,
@@ -43,6 +44,7 @@ pub(crate) fn parse(text: &str) -> Option<SentDate> {
 pub(crate) fn in_header(date: SentDate) -> String {
     let seconds = offset(date).seconds();
     let local = timestamp(date.unix_seconds.saturating_add(seconds.into())).strftime("%a, %d %b %Y %H:%M:%S");
-    let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
+    let sign = if seconds < 0 { '-' } else { '+' };
+    let minutes = seconds.abs() / 60;
     format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
 }

@@ -115,10 +115,8 @@ pub(crate) async fn serve(
     let opening = format!("id: {}\n\n", source.event_id());
     let events = stream::unfold(Some(source), move |source| async move {
         let mut source = source?;
-        let (service, ended) = (
-            source.own.user.service.clone(),
-            source.own.user.session.ended.clone(),
-        );
+        let service = source.own.user.service.clone();
+        let ended = source.own.user.session.ended.clone();
         let (text, is_last) = tokio::select! {
             change = Box::pin(source.next_change()) => (change, closes),
             Some(()) = OptionFuture::from(ping.map(Duration::from_secs).map(sleep)) => {
@@ -205,7 +203,8 @@ impl Watched {
     }
 
     fn resume(&mut self, told: Position) {
-        (self.told, self.due) = (told, Some(Instant::now()));
+        self.told = told;
+        self.due = Some(Instant::now());
     }
 
     /// Subscribes if necessary, and then reads the states, so that no later change goes unnoticed.

@@ -240,10 +240,8 @@ impl Service {
         reuse_time: Duration,
     ) -> Arc<Session> {
         let storage = StorageSession::new(&admitted.login, self.logins.protocol, client.address);
-        let (storage, unused) = (
-            Arc::new(storage.with_subscription(admitted.subscription)),
-            CancellationToken::new(),
-        );
+        let storage = Arc::new(storage.with_subscription(admitted.subscription));
+        let unused = CancellationToken::new();
         let session = Arc::new(Session {
             storage: Arc::clone(&storage),
             ended: CancellationToken::new(),
@@ -251,7 +249,9 @@ impl Service {
             _permit: admitted.permit,
             _in_use: unused.clone().drop_guard(),
         });
-        let (service, ended, cached) = (Arc::clone(self), session.ended.clone(), Arc::downgrade(&session));
+        let service = Arc::clone(self);
+        let ended = session.ended.clone();
+        let cached = Arc::downgrade(&session);
         self.connections.tasks.spawn(async move {
             let registration = async {
                 let end =

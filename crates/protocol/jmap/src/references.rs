@@ -61,9 +61,11 @@ fn evaluate(root: &Value, path: &str, memory: &mut Reservation) -> Result<Value,
         .next()
         .filter(|first| first.is_empty())
         .ok_or_else(missing)?;
-    let (mut values, mut is_mapped) = (vec![root], false);
+    let mut values = vec![root];
+    let mut is_mapped = false;
     for token in tokens {
-        let (name, mut next) = (unescape(token), Vec::new());
+        let name = unescape(token);
+        let mut next = Vec::new();
         for value in values {
             match value {
                 Value::Array(items) if token == "*" => {

@@ -97,7 +97,8 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
         request.using,
         request.created_ids.unwrap_or_default(),
     );
-    let (mut method_responses, until) = (Vec::new(), Instant::now() + REQUEST_TIME_MAX);
+    let mut method_responses = Vec::new();
+    let until = Instant::now() + REQUEST_TIME_MAX;
     let mut calls = request.method_calls.into_iter().peekable();
     while let Some(first) = calls.next() {
         let partner = calls.next_if(|next| replacement::is_pair(&first, next));
@@ -143,11 +144,9 @@ pub(crate) async fn read_body(
     if axum::body::HttpBody::size_hint(&body).lower() > bytes_max as u64 {
         return Err(Problem::limit(limit));
     }
-    let (mut pieces, mut text, until) = (
-        body.into_data_stream(),
-        Vec::new(),
-        Instant::now() + REQUEST_TIME_MAX,
-    );
+    let mut pieces = body.into_data_stream();
+    let mut text = Vec::new();
+    let until = Instant::now() + REQUEST_TIME_MAX;
     let incomplete = || {
         Problem::new(
             axum::http::StatusCode::REQUEST_TIMEOUT,
@@ -171,7 +170,9 @@ pub(crate) async fn read_body(
 
 /// Returns an upper bound on the number of values in JSON text.
 fn count_values(text: &[u8]) -> Result<usize, Problem> {
-    let (mut count, mut is_in_string, mut is_escaped) = (1, false, false);
+    let mut count = 1;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for byte in text {
         match (is_in_string, byte) {
             _ if std::mem::take(&mut is_escaped) => {}
@@ -218,7 +219,8 @@ fn parse(text: &[u8]) -> Result<Request, Problem> {
 pub fn check_request(text: &[u8], bytes_max: usize) -> Option<usize> {
     let request = count_values(text).and_then(|_| parse(text)).ok()?;
     let budget = || crate::memory::Budget::new(bytes_max);
-    let (mut memory, mut responses) = (Reservation::new(&budget(), &budget()), Vec::new());
+    let mut memory = Reservation::new(&budget(), &budget());
+    let mut responses = Vec::new();
     for (name, arguments, id) in request.method_calls {
         let resolved = references::resolve(arguments, &responses, &mut memory).unwrap_or_default();
         methods::check_arguments(&resolved);
@@ -234,7 +236,9 @@ async fn run(
     earlier: &[Invocation],
     until: Instant,
 ) -> Vec<(&'static str, Value)> {
-    let (user, method, began) = (call.user, Method::named(name, call), Instant::now());
+    let user = call.user;
+    let method = Method::named(name, call);
+    let began = Instant::now();
     let label = method.map_or("unknown", |method| method.name);
     let span =
         trace_context::command_span!("jmap.command", command = label, client.address = %user.client.address);

@@ -38,7 +38,8 @@ pub(crate) async fn serve(
         None => requested_url(&origin, &headers)
             .ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, "the request has no valid Host"))?,
     };
-    let (account, address) = (user.account_id(), user.session.storage.address());
+    let account = user.account_id();
+    let address = user.session.storage.address();
     let message_bytes_max = user.service.options.message_bytes_max;
     let mut capabilities = Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), json!({}))));
     let mut of_account = capabilities.clone();

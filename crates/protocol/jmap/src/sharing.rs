@@ -159,7 +159,8 @@ impl User {
         if !self.has_shared_accounts() {
             return Ok(Owners::default());
         }
-        let (tree, public) = (self.tree().await?, self.service.options.public_account.as_ref());
+        let tree = self.tree().await?;
+        let public = self.service.options.public_account.as_ref();
         let subscribed = tree
             .entries
             .iter()

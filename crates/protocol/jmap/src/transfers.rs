@@ -67,10 +67,8 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
         StoreError::Limit(limit) => Problem::new(StatusCode::TOO_MANY_REQUESTS, limit.to_string()),
         other => other.into(),
     };
-    let (bytes_max, mail) = (
-        user.service.options.message_bytes_max as u64,
-        &user.service.parts.mail,
-    );
+    let bytes_max = user.service.options.message_bytes_max as u64;
+    let mail = &user.service.parts.mail;
     let announced = Some(body.size_hint().exact().unwrap_or(bytes_max))
         .filter(|size| *size <= bytes_max)
         .ok_or_else(too_large)?;
@@ -83,7 +81,8 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
         .map_err(refused)?;
     let storage = Arc::clone(&user.session.storage);
     let mut upload = logins::session_upload(upload, move || storage.caller());
-    let (mut pieces, mut size) = (body.into_data_stream(), 0);
+    let mut pieces = body.into_data_stream();
+    let mut size = 0;
     let incomplete = || Problem::new(StatusCode::REQUEST_TIMEOUT, "the body has not arrived completely");
     while let Some(piece) = tokio::time::timeout(WAIT_MAX, pieces.next())
         .await

@@ -193,7 +193,8 @@ impl Connection {
 
     /// Records that the connection is closed because it hit a limit.
     pub(crate) fn record_rejection(&self, limit: Limit) {
-        let (logins, connections) = (&self.shared.logins, &self.shared.connections);
+        let logins = &self.shared.logins;
+        let connections = &self.shared.connections;
         logins.record_rejection(connections, limit, self.protocol, &self.client);
     }
 

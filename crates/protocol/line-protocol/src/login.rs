@@ -66,7 +66,8 @@ impl<S: Session> SessionIo<S> {
     fn begin<'a>(&self, shared: &'a Shared, mechanism: Mechanism) -> Exchange<'a> {
         let connection = &self.connection;
         let peer = (connection.protocol, connection.client);
-        let (logins, connections) = (&shared.logins, &shared.connections);
+        let logins = &shared.logins;
+        let connections = &shared.connections;
         logins.begin(connections, peer, &connection.protection, mechanism)
     }
 

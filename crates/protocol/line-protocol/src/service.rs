@@ -134,7 +134,8 @@ impl Service {
         peer: Peer,
         security: Security,
     ) -> Result<(), ServeError> {
-        let (shared, descriptor) = (&self.shared, &self.descriptor);
+        let shared = &self.shared;
+        let descriptor = &self.descriptor;
         let timeouts = &shared.options.timeouts;
         let deadline = Instant::now() + timeouts.before_login_max;
         let protocol = match security {

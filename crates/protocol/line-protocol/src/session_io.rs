@@ -71,7 +71,8 @@ impl<S: Session> SessionIo<S> {
 
     /// Takes a command from the input buffer. Before login it may contain a password.
     fn take_command(&mut self) -> Option<Result<Secret<Vec<u8>>, S::Reply>> {
-        let (session, connection) = (&mut self.session, &mut self.connection);
+        let session = &mut self.session;
+        let connection = &mut self.connection;
         let taken = connection
             .transport
             .consume(|unread| session.take_command(unread));
@@ -150,7 +151,8 @@ impl<S: Session> SessionIo<S> {
 
     /// Counts an invalid command and closes the connection after too many in a row.
     fn count_syntax_error(&mut self) -> Result<(), Disconnect<S::Reply>> {
-        let (options, is_logged_in) = (&self.connection.shared.options, self.connection.login.is_some());
+        let options = &self.connection.shared.options;
+        let is_logged_in = self.connection.login.is_some();
         let max = if is_logged_in {
             options.bad_commands_max
         } else {

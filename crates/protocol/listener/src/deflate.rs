@@ -77,7 +77,8 @@ impl DeflateStream {
             flush_end(self.last, input).unwrap_or(input.len())
         };
         let input = input.get(..end).unwrap_or(input);
-        let (read_before, written_before) = (self.inflate.total_in(), self.inflate.total_out());
+        let read_before = self.inflate.total_in();
+        let written_before = self.inflate.total_out();
         let output = buffer.initialize_unfilled();
         let capacity = output.len();
         let status = self

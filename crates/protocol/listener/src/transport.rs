@@ -141,7 +141,8 @@ impl Transport {
                 "too much unconsumed input",
             ));
         }
-        let (stream, input) = (&mut self.stream, &mut self.input);
+        let stream = &mut self.stream;
+        let input = &mut self.input;
         let traffic = &mut self.traffic;
         let read = poll_fn(move |cx| {
             let mut space = [MaybeUninit::uninit(); READ_BYTES];
@@ -423,7 +424,8 @@ async fn timed<T>(
     held: Option<&BufferUsage>,
     write: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
-    let (began, mut write) = (Instant::now(), pin!(write));
+    let began = Instant::now();
+    let mut write = pin!(write);
     let reason = loop {
         let left = limit.saturating_sub(began.elapsed());
         match timeout(left.min(STALL), &mut write).await {

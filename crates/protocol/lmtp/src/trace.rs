@@ -57,7 +57,8 @@ impl Trace<'_> {
             Some(IpAddr::V4(address)) => write(format_args!(" ([{address}])")),
             None => {}
         }
-        let (host, protocol) = (self.host_name, self.protocol());
+        let host = self.host_name;
+        let protocol = self.protocol();
         write(format_args!(
             "\r\n\tby {host} with {protocol} id {}",
             self.transaction

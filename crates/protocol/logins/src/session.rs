@@ -111,7 +111,8 @@ impl StorageSession {
         F: Fn(Arc<Caller>) -> Fut,
         Fut: Future<Output = Result<T, StoreError>>,
     {
-        let (span, caller) = (storage_span!(name), self.caller());
+        let span = storage_span!(name);
+        let caller = self.caller();
         let result = match call(Arc::clone(&caller)).instrument(span.clone()).await {
             Err(StoreError::Unauthorized) if self.has_renewed(&caller) => {
                 call(self.caller()).instrument(span.clone()).await

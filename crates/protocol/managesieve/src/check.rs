@@ -57,7 +57,8 @@ impl ScriptChecker {
         }
         self.check_size(script.len() as u64)?;
         let permit = Arc::clone(&self.permits).acquire_owned().await;
-        let (options, script) = (Arc::clone(&self.options), script.to_vec());
+        let options = Arc::clone(&self.options);
+        let script = script.to_vec();
         let checked = tokio::task::spawn_blocking(move || {
             let checked = Script::compile(&script, &options);
             drop(permit);
@@ -77,7 +78,9 @@ fn format_errors(name: Option<&ScriptName>, errors: &CompileErrors) -> String {
     for error in errors.all() {
         let line_end = if text.is_empty() { "" } else { "\r\n" };
         let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
-        let (line, column, message) = (error.line, error.column, &error.message);
+        let line = error.line;
+        let column = error.column;
+        let message = &error.message;
         // Writing to a string cannot fail.
         let _ = write!(text, "{line_end}{name}line {line}: column {column}: {message}");
     }

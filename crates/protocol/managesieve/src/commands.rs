@@ -94,7 +94,8 @@ impl ManageSieve {
 
     pub(crate) async fn rename_script(&self, from: &[u8], to: &[u8]) -> Result<Reply, Failure> {
         let scripts = self.scripts()?;
-        let (from, to) = (script_name(from)?, script_name(to)?);
+        let from = script_name(from)?;
+        let to = script_name(to)?;
         scripts.change(ScriptCommand::Rename { from, to }).await?;
         Ok(Reply::ok("The script is renamed"))
     }

@@ -203,7 +203,8 @@ impl ManageSieve {
     /// clients ask only then.
     fn write_capabilities(&self, connection: &mut Connection) {
         let options = &self.shared.options;
-        let (extensions, may_pass_through) = (options.scripts.extensions, connection.may_pass_through());
+        let extensions = options.scripts.extensions;
+        let may_pass_through = connection.may_pass_through();
         let names = extensions.iter().map(Extension::name);
         let names = names.filter(|name| !may_pass_through || BASELINE_EXTENSIONS.contains(name));
         let names: Vec<&str> = names.collect();

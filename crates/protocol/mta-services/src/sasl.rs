@@ -138,7 +138,8 @@ impl AuthConnection<'_> {
 
     /// Authenticates a client and returns the address of its account.
     async fn log_in(&mut self, login: &Login<'_>) -> Result<Address, Failure> {
-        let (Sasl { logins, storage }, connections) = (self.sasl, self.channel.connections);
+        let Sasl { logins, storage } = self.sasl;
+        let connections = self.channel.connections;
         let protection = Protection {
             encrypted: login.is_secured,
             ..Protection::default()
@@ -192,7 +193,8 @@ impl SaslPrompter for AuthConnection<'_> {
     type Failure = Failure;
 
     async fn send_challenge(&mut self, challenge: &[u8]) -> Result<Bytes, Failure> {
-        let (id, challenge) = (self.login, STANDARD.encode(challenge));
+        let id = self.login;
+        let challenge = STANDARD.encode(challenge);
         self.channel.send(&format!("CONT\t{id}\t{challenge}\n"));
         let line = self.next_line(self.channel.options.answer_max).await?;
         let answer = match Request::parse(line.expose())? {

@@ -87,7 +87,8 @@ impl ImapBackend {
     }
 
     async fn authenticate(&mut self, credentials: &BackendLogin) -> Result<(), BackendError> {
-        let (has_plain, has_login) = (self.offers("AUTH=PLAIN"), !self.offers("LOGINDISABLED"));
+        let has_plain = self.offers("AUTH=PLAIN");
+        let has_login = !self.offers("LOGINDISABLED");
         // Capabilities may change with authentication (RFC 3501 §7.2.1).
         self.capabilities = None;
         if has_plain {
@@ -99,7 +100,8 @@ impl ImapBackend {
             return Err(BackendError::NotOffered("AUTH=PLAIN"));
         }
         // Literals can carry any name and password.
-        let (user, password) = (&credentials.user, credentials.password.expose());
+        let user = &credentials.user;
+        let password = credentials.password.expose();
         let login = format!("LOGIN {{{}}}", user.len());
         let user = format!("{user} {{{}}}", password.len());
         self.run_command(&login, &[user.as_bytes(), password]).await

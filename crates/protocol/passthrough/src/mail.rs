@@ -45,7 +45,8 @@ impl BackendDelivery for BackendMailRelay {
     ) -> Result<(), RecipientRefusal> {
         let client = self.client(backend).ok_or(RecipientRefusal::Temporary)?;
         let ask = async {
-            let (admitted, address) = (self.admit(backend, "recipient")?, address.quoted());
+            let admitted = self.admit(backend, "recipient")?;
+            let address = address.quoted();
             let asked = admitted
                 .unless_excess(timeout(CHECK_MAX, client.check_recipient(&address)))
                 .await;

@@ -137,7 +137,8 @@ impl Maildrop {
     /// Discards the session's pending changes.
     pub(crate) fn reset(&mut self) {
         for message in &mut self.messages {
-            (message.is_deleted, message.is_read) = (false, false);
+            message.is_deleted = false;
+            message.is_read = false;
         }
         self.last = self.read_before;
         self.has_deleted = false;

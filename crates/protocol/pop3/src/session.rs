@@ -147,7 +147,8 @@ impl Session for Pop3 {
 
     /// Flags the messages that were read. Removes the deleted ones only if the client sent QUIT (RFC 1939 §6).
     fn log_out(&mut self, has_quit: bool) -> BoxFuture<'static, Result<(), StoreError>> {
-        let (open, marks_read) = (self.open.take(), self.marks_read);
+        let open = self.open.take();
+        let marks_read = self.marks_read;
         let ending = async move {
             let Some(Authenticated { inbox, maildrop }) = open else {
                 return Ok(());
@@ -236,7 +237,8 @@ impl Pop3 {
     ) -> Result<Next<Reply>, Failure> {
         let Authenticated { inbox, maildrop } = self.opened()?;
         let message = maildrop.get(number).ok_or_else(no_message)?;
-        let (uid, size) = (message.uid, message.size);
+        let uid = message.uid;
+        let size = message.size;
         let mut content = inbox.read(maildrop.mailbox, uid).await?;
         let mut chunk = content.next().await?;
         // JavaMail parses the size from a reply of this form, which is that of RFC 1939 §5.

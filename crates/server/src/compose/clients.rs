@@ -35,8 +35,10 @@ impl Clients {
     ///
     /// Fails if their settings, or a file that they name, are invalid.
     pub fn new(settings: &Settings, metrics: Option<&Metrics>) -> Result<Self, Failure> {
-        let (mut clients, host) = (Self::default(), host_name(settings));
-        let (roles, meter) = (&settings.server.roles, frontends::meter(metrics, "forwarding"));
+        let mut clients = Self::default();
+        let host = host_name(settings);
+        let roles = &settings.server.roles;
+        let meter = frontends::meter(metrics, "forwarding");
         if roles.contains(&Role::Storage) {
             clients.issuers = external_auth::issuer(settings)?;
             clients.sources = user_sources::sources(settings)?;

@@ -59,7 +59,8 @@ pub fn storage_cluster(context: &ProcessContext) -> Result<Option<Arc<tls::Clust
 pub fn dial_storage(
     context: &ProcessContext,
 ) -> Result<impl Fn(&NodeAddress) -> Option<Dialer> + use<>, Failure> {
-    let (cluster, book) = (storage_cluster(context)?, context.address_book.clone());
+    let cluster = storage_cluster(context)?;
+    let book = context.address_book.clone();
     Ok(move |node: &NodeAddress| {
         let name = node.name.parse().ok()?;
         let cluster = Arc::clone(cluster.as_ref()?);

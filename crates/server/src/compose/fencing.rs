@@ -44,7 +44,8 @@ pub(super) async fn consult(
     storage: &Storage,
     access: &TopologyAccess,
 ) -> Result<(), Failure> {
-    let (replicas, backups): (_, &NodeBackups) = (&storage.replicas, storage.node.as_ref());
+    let replicas = &storage.replicas;
+    let backups: &NodeBackups = storage.node.as_ref();
     backups.connect(access);
     or_exit_on_start_error(
         Box::pin(storage.node.take_over(replicas)).await,

@@ -301,7 +301,8 @@ impl LoginServices<'_> {
         let mut options = options::proxy::proxy(&self.context.settings, self.context.name.as_str());
         self.connect(&mut options.logins);
         options.sieve_server = options::managesieve::url(&self.context.settings, &self.context.host);
-        let (mail, logins) = (Arc::clone(&self.router), Arc::clone(&self.router));
+        let mail = Arc::clone(&self.router);
+        let logins = Arc::clone(&self.router);
         let proxy = Proxy::new(options, mail, logins, Arc::new(Machine));
         let proxy = proxy
             .with_overload_sign(self.overload())
@@ -330,7 +331,8 @@ impl LoginServices<'_> {
     }
 
     fn jmap(&self) -> HttpServer {
-        let (context, topology) = (self.context, self.topology.clone());
+        let context = self.context;
+        let topology = self.topology.clone();
         let parts = jmap::JmapParts {
             authentication: Arc::clone(&self.router) as _,
             mail: Arc::clone(&self.router) as _,

@@ -118,7 +118,8 @@ impl ClusterView {
 ///
 /// A failed replica ends the process, so any process that responds is live.
 pub fn health(progress: SharedPhase, listener_status: ListenerStatus, cluster: ClusterView) -> Health {
-    let (disk, replicas) = (Arc::clone(&cluster.replicas), Arc::clone(&cluster.replicas));
+    let disk = Arc::clone(&cluster.replicas);
+    let replicas = Arc::clone(&cluster.replicas);
     let low_space = move || disk.get().and_then(Replicas::low_space_warning);
     let status = move || replicas.get().map(Replication::status).unwrap_or_default();
     of_groups(
@@ -155,7 +156,8 @@ fn of_groups(
     cluster: impl Fn() -> State + Send + Sync + 'static,
     low_space: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
 ) -> Health {
-    let (groups, disk) = (status.clone(), low_space.clone());
+    let groups = status.clone();
+    let disk = low_space.clone();
     let health = Health::new(
         || State::Good,
         move || match progress.ready() {

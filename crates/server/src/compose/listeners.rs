@@ -81,7 +81,8 @@ impl Listeners {
             let addresses = if wanted { addresses } else { &[] };
             bind_all(purpose, addresses, listen.backlog, &listener_status)
         };
-        let (serves_users, stores) = (context.has_role(Role::Proxy), context.has_role(Role::Storage));
+        let serves_users = context.has_role(Role::Proxy);
+        let stores = context.has_role(Role::Storage);
         Ok(Self {
             imap: bind("imap", serves_users, &listen.imap)?,
             imaps: bind("imaps", serves_users, &listen.imaps)?,

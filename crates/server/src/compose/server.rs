@@ -67,11 +67,13 @@ impl Server {
     ) -> Result<Self, Failure> {
         let mut listeners = Listeners::open(&context)?;
         let addresses = listeners.addresses(&context);
-        let (progress, opened) = (SharedPhase::default(), ReplicasCell::default());
+        let progress = SharedPhase::default();
+        let opened = ReplicasCell::default();
         let mut tasks = Tasks::default();
         // Health probes are answered during a long log replay.
         let cluster = ClusterView::new(&context, Arc::clone(&opened));
-        let (listening, page) = (listeners.listener_status.clone(), StatusPage::default());
+        let listening = listeners.listener_status.clone();
+        let page = StatusPage::default();
         let mut health = health(progress.clone(), listening.clone(), cluster);
         if context.has_role(Role::Storage) {
             health = page.serve_with(health);
@@ -255,7 +257,8 @@ fn serve_grpc(
     administration: &CancellationToken,
     tasks: &mut Tasks,
 ) -> (ReplaceableServices, ReplaceableServices) {
-    let (offer, admin) = (ReplaceableServices::default(), ReplaceableServices::default());
+    let offer = ReplaceableServices::default();
+    let admin = ReplaceableServices::default();
     for listener in std::mem::take(&mut listeners.rpc) {
         tasks.spawn(listener.serve(offer.services(), tasks.stop_token()));
     }
@@ -269,7 +272,8 @@ fn serve_grpc(
 fn serve_health(sockets: Vec<Socket>, health: Health, metrics: Option<Metrics>, tasks: &mut Tasks) {
     let router = observability::router(metrics, health);
     for socket in sockets {
-        let (router, stop) = (router.clone(), tasks.stop_token());
+        let router = router.clone();
+        let stop = tasks.stop_token();
         tasks.spawn(async move {
             let Some(listener) = socket.listener(&stop).await else {
                 return Ok(());

@@ -286,7 +286,8 @@ pub fn with_remedy(failure: Failure, replicas: &Replicas) -> Failure {
 fn describe_node(context: &ProcessContext, replicas: &Replicas) {
     let certificates = context.certificates.clone();
     replicas.describe_certificates(move || certificates.first_to_expire());
-    let (certificates, settings) = (context.certificates.clone(), context.settings.clone());
+    let certificates = context.certificates.clone();
+    let settings = context.settings.clone();
     replicas.describe_settings(move || certificates.setting_digests(&settings));
 }
 

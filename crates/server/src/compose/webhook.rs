@@ -112,10 +112,8 @@ pub async fn send_test(settings: &Settings) -> Result<String, Failure> {
             "settings: set `webhook.url` and `webhook.secret_file`",
         )
     };
-    let (receiver, now) = (
-        receiver(settings)?.ok_or_else(missing)?,
-        replicas::Environment::now(&crate::machine::Machine),
-    );
+    let receiver = receiver(settings)?.ok_or_else(missing)?;
+    let now = replicas::Environment::now(&crate::machine::Machine);
     let notice = Notice::Test(now);
     let sent = receiver.send(&notice, now).await;
     sent.map_err(|error| {

@@ -41,7 +41,8 @@ const USES: &[(&str, SpecialUse)] = &[
 ///
 /// Fails if `account.mailboxes` is invalid.
 pub fn mailboxes(settings: &Settings) -> Result<Vec<(MailboxName, SpecialUse)>, String> {
-    let (mut mailboxes, mut taken) = (listed_mailboxes(settings)?, SpecialUse::NONE);
+    let mut mailboxes = listed_mailboxes(settings)?;
+    let mut taken = SpecialUse::NONE;
     for (_, uses) in &mut mailboxes {
         uses.0 &= !taken.0;
         taken.0 |= uses.0;
@@ -58,10 +59,8 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         Ok(listed) => listed,
         Err(error) => return vec![problem(error)],
     };
-    let (style, public) = (
-        name_style(settings).unwrap_or_default(),
-        sharing(settings).public_account,
-    );
+    let style = name_style(settings).unwrap_or_default();
+    let public = sharing(settings).public_account;
     let deleted = super::storage::undelete_mailbox(settings).unwrap_or_default();
     let cause = |name: &MailboxName| match name.as_str().strip_prefix(style.prefix()) {
         _ if is_reserved(name, public.as_ref()) => Some("is reserved for shared mailboxes".to_owned()),

@@ -127,7 +127,8 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
                 .map_or(path.starts_with('/'), |(bucket, _)| !bucket.is_empty())
         };
         if let Some(location) = of.destination.filter(|path| !is_valid(path)) {
-            let (key, section) = (settings.written_key(key), of.section);
+            let key = settings.written_key(key);
+            let section = of.section;
             problems.push(format!(
                 "settings: `{key}`: `{location}` is neither an absolute path, such as /mnt/{section}, nor s3://bucket/path"
             ));

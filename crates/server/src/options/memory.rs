@@ -75,7 +75,8 @@ impl MemoryBudget {
     fn within(settings: &Settings, limits: MemoryLimits, cpus: u64) -> Self {
         let (bytes, source) = total(settings, limits);
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
-        let (storage, proxy) = (has_role(Role::Storage), has_role(Role::Proxy));
+        let storage = has_role(Role::Storage);
+        let proxy = has_role(Role::Proxy);
         let (engine_bytes, cache_factor) = engine_memory(settings.storage.engine);
         let base = PROCESS_BYTES + storage * (STORAGE_BYTES + engine_bytes);
         let hash_threads = hash_threads(settings, bytes, cpus);

@@ -34,7 +34,8 @@ pub fn location(settings: &Settings) -> Result<Option<Location>, Failure> {
 ///
 /// As [`location`].
 pub fn offload(settings: &Settings, known: &TopologyCache) -> Result<Option<OffloadOptions>, Failure> {
-    let (offload, known) = (&settings.offload, known.clone());
+    let offload = &settings.offload;
+    let known = known.clone();
     Ok(location(settings)?.map(|location| OffloadOptions {
         tier: ColdTier {
             bucket: Arc::new(ObjectBucket::new(location, move || Some(known.get()?.cluster))),

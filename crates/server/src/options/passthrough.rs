@@ -43,7 +43,8 @@ pub fn supports_passwordless_login(settings: &Settings) -> bool {
 ///
 /// Fails if a configured file is unusable.
 pub fn backends(settings: &Settings) -> Result<Option<BackendOptions>, Failure> {
-    let (passthrough, servers) = (&settings.passthrough, servers(settings));
+    let passthrough = &settings.passthrough;
+    let servers = servers(settings);
     if servers.is_empty() {
         return Ok(None);
     }
@@ -78,7 +79,8 @@ pub fn backends(settings: &Settings) -> Result<Option<BackendOptions>, Failure> 
 ///
 /// Fails if a configured file is unusable.
 pub fn mail(settings: &Settings, host: &str) -> Result<Option<BackendMailOptions>, Failure> {
-    let (passthrough, servers) = (&settings.passthrough, servers(settings));
+    let passthrough = &settings.passthrough;
+    let servers = servers(settings);
     if servers.is_empty() {
         return Ok(None);
     }

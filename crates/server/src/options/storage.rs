@@ -175,7 +175,8 @@ pub fn controller(settings: &Settings, founding: Option<Box<Topology>>) -> Contr
 
 /// Returns the options of the storage node with this name.
 pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOptions) -> NodeOptions {
-    let (limits, auth) = (&settings.limits, &settings.auth);
+    let limits = &settings.limits;
+    let auth = &settings.auth;
     let readers = blocking_threads(settings);
     let memory = MemoryBudget::of(settings);
     NodeOptions {

@@ -83,9 +83,12 @@ fn ldap(settings: &Settings) -> Result<LdapOptions, Failure> {
 
 /// Returns the files that the enabled sources need, each with its setting.
 pub fn files(settings: &Settings) -> [(&'static str, Option<&PathBuf>); 5] {
-    let (identity, ldap, sql) = (&settings.identity, &settings.ldap, &settings.sql);
+    let identity = &settings.identity;
+    let ldap = &settings.ldap;
+    let sql = &settings.sql;
     let is_enabled = |source| identity.sources.contains(&source);
-    let (with_ldap, with_sql) = (is_enabled(UserSource::Ldap), is_enabled(UserSource::Sql));
+    let with_ldap = is_enabled(UserSource::Ldap);
+    let with_sql = is_enabled(UserSource::Sql);
     let users = identity.passwd_file.as_ref();
     [
         (
@@ -133,7 +136,9 @@ fn sql(settings: &Settings) -> Result<SqlOptions, Failure> {
 
 /// Returns the problems that the `settings` crate cannot detect, one line each.
 pub fn problems(settings: &Settings) -> Vec<String> {
-    let (identity, ldap, sql) = (&settings.identity, &settings.ldap, &settings.sql);
+    let identity = &settings.identity;
+    let ldap = &settings.ldap;
+    let sql = &settings.sql;
     let mut problems = Vec::new();
     if let Some(domain) = &identity.default_domain
         && default_domain(settings).is_none()

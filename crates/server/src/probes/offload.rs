@@ -11,7 +11,8 @@ use crate::options;
 
 impl Probes {
     pub(super) async fn offload(&self) -> Probed {
-        let (settings, known) = (&self.settings, self.known.get());
+        let settings = &self.settings;
+        let known = self.known.get();
         let Some(location) = &self.offload else {
             let stores = settings.server.roles.contains(&Role::Storage);
             return options::offload::check_configured(settings, known.as_deref().filter(|_| stores))

@@ -72,7 +72,8 @@ impl AccountStore {
         let Some(key) = self.current_body_key((group, *account), lifetime).await? else {
             return Ok(());
         };
-        let (content, owner) = (self.content_store(), (*account, &key));
+        let content = self.content_store();
+        let owner = (*account, &key);
         let mut names = BTreeMap::new();
         for inline_blob in &mut entry.inline_blobs {
             let plain = inline_blob.blob;
@@ -99,7 +100,8 @@ impl AccountStore {
         lifetime: Duration,
     ) -> Result<Option<BodyKey>, StoreError> {
         let newest = || self.read_account(account, |rows| Ok(read::body_keys(rows)?.pop()));
-        let (known, now) = (newest().await?, self.steady_now());
+        let known = newest().await?;
+        let now = self.steady_now();
         if known
             .as_ref()
             .is_some_and(|key| key.created > now.before(lifetime))

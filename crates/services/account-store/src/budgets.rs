@@ -174,7 +174,8 @@ impl AccountStore {
     /// Counts the CPU time of scripts that have run.
     pub fn charge_scripts(&self, account: AccountId, work: ScriptWork, spent: Duration) {
         if let Some(cost) = self.script_cost(spent) {
-            let (key, now) = ((account, Bucket::ScriptCpu(work)), self.environment().uptime());
+            let key = (account, Bucket::ScriptCpu(work));
+            let now = self.environment().uptime();
             self.budgets().buckets.lock().take(key, cost, now);
         }
     }
@@ -182,7 +183,8 @@ impl AccountStore {
     /// Returns how long the account's scripts have to pause, if they have used up their budget, and reports that limit.
     pub fn script_pause(&self, account: AccountId, work: ScriptWork) -> Option<Duration> {
         let cost = self.script_cost(Duration::ZERO)?;
-        let (key, now) = ((account, Bucket::ScriptCpu(work)), self.environment().uptime());
+        let key = (account, Bucket::ScriptCpu(work));
+        let now = self.environment().uptime();
         let pause = self.budgets().buckets.lock().wait(key, cost, now);
         (!pause.is_zero()).then(|| {
             self.report_limit(account, AccountLimit::ScriptCpu);
@@ -199,7 +201,8 @@ impl AccountStore {
     /// Counts the recipients of mail that scripts are about to queue. Returns `false`, and reports the limit, if there are too
     /// many.
     pub fn admit_recipients(&self, account: AccountId, recipients: usize) -> bool {
-        let (key, now) = ((account, Bucket::Recipients), self.environment().uptime());
+        let key = (account, Bucket::Recipients);
+        let now = self.environment().uptime();
         let cost = self.recipients_cost(recipients);
         let is_admitted = cost.is_none_or(|cost| self.budgets().buckets.lock().try_take(key, cost, now));
         if !is_admitted {
@@ -211,7 +214,8 @@ impl AccountStore {
     /// Returns how long the external copies of a team address have to wait, because earlier ones have overdrawn its budget.
     #[must_use]
     pub fn copies_pause(&self, team: AccountId) -> Duration {
-        let (key, now) = ((team, Bucket::Recipients), self.environment().uptime());
+        let key = (team, Bucket::Recipients);
+        let now = self.environment().uptime();
         self.recipients_cost(0).map_or(Duration::ZERO, |cost| {
             self.budgets().buckets.lock().wait(key, cost, now)
         })
@@ -220,7 +224,8 @@ impl AccountStore {
     /// Counts external copies of a team address that are about to be sent, and reports the limit if the next ones have to wait.
     pub fn charge_copies(&self, team: AccountId, recipients: usize) {
         if let Some(cost) = self.recipients_cost(recipients) {
-            let (key, now) = ((team, Bucket::Recipients), self.environment().uptime());
+            let key = (team, Bucket::Recipients);
+            let now = self.environment().uptime();
             self.budgets().buckets.lock().take(key, cost, now);
         }
         if !self.copies_pause(team).is_zero() {

@@ -58,7 +58,8 @@ impl AccountStore {
     {
         let mut tried = Attempts::default();
         loop {
-            let (content, call) = (GroupContent::after(self, owner, &tried), read.clone());
+            let content = GroupContent::after(self, owner, &tried);
+            let call = read.clone();
             let work = move || (call(&content), content.take_missing());
             let (result, missing) = if is_search {
                 self.body_pool().run(owner.1, work).await?
@@ -80,7 +81,8 @@ impl AccountStore {
         Attempts { tried, lost }: &'a mut Attempts,
     ) -> BoxFuture<'a, Result<bool, StoreError>> {
         Box::pin(async move {
-            let (mut has_progressed, mut repaired) = (false, Vec::new());
+            let mut has_progressed = false;
+            let mut repaired = Vec::new();
             for (blob, summaries) in missing {
                 if let Some(summaries) = summaries {
                     if let Entry::Vacant(untried) = tried.entry(summaries) {
@@ -263,7 +265,8 @@ impl GroupContent {
     }
 
     fn packed_summary(&self, place: &Place) -> Result<Bytes, StoreError> {
-        let (summaries, (offset, length)) = (place.pack.1.summaries, place.summary);
+        let summaries = place.pack.1.summaries;
+        let (offset, length) = place.summary;
         let cut = |(blob, start, bytes): &(BlobId, u32, Bytes)| {
             let begin = offset.checked_sub(*start).filter(|_| *blob == summaries)? as usize;
             bytes

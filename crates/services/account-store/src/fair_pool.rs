@@ -61,7 +61,9 @@ impl FairPool {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let (pool, turns, threads) = (self.pool.clone(), self.turns.clone(), Arc::clone(&self.threads));
+        let pool = self.pool.clone();
+        let turns = self.turns.clone();
+        let threads = Arc::clone(&self.threads);
         let mut admission =
             Box::pin(async move { (turns.take(account).await, threads.acquire_owned().await) });
         // The work continues if its caller is cancelled, so it holds the turn itself.
@@ -94,7 +96,8 @@ impl FairPool {
         T: Send + 'static,
         W: Fn(&I) -> T + Send + Sync + 'static,
     {
-        let (count, shared) = (items.len(), Arc::new((items, work, AtomicUsize::new(0))));
+        let count = items.len();
+        let shared = Arc::new((items, work, AtomicUsize::new(0)));
         let worker = |_| async {
             let mut results = Vec::new();
             while shared.2.load(Ordering::Relaxed) < count {
@@ -113,7 +116,8 @@ impl FairPool {
 
 /// Works on the next items for one time slice, and returns their positions and results.
 fn take_items<I, T>(items: &[I], work: &impl Fn(&I) -> T, next: &AtomicUsize) -> Vec<(usize, T)> {
-    let (slice, mut results) = (TimeSlice::begin(), Vec::new());
+    let slice = TimeSlice::begin();
+    let mut results = Vec::new();
     loop {
         let position = next.fetch_add(1, Ordering::Relaxed);
         let Some(item) = items.get(position) else {

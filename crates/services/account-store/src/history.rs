@@ -164,7 +164,8 @@ impl AccountStore {
 
     /// Notes that another node may have counted for a group, or for any, until now.
     pub fn begin_tallies(&self, group: Option<GroupId>) {
-        let (now, mut tallies) = (self.steady_now(), self.tallies().lock());
+        let now = self.steady_now();
+        let mut tallies = self.tallies().lock();
         match group {
             Some(group) => drop(tallies.led_since.insert(group, now)),
             None => tallies.complete_since = now,
@@ -177,7 +178,8 @@ impl AccountStore {
         let retention = self.history_retention().ok_or(StoreError::limit(
             "the history is switched off (`history.retention`)",
         ))?;
-        let (now, group) = (self.steady_now(), self.group_of(account));
+        let now = self.steady_now();
+        let group = self.group_of(account);
         let counted = {
             let all = self.tallies().lock();
             let own = all

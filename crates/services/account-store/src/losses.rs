@@ -90,7 +90,8 @@ impl Losses {
 
     /// Records the results of an examination, and wakes the readers.
     pub fn record(&self, owner: Owner, findings: impl Iterator<Item = (BlobId, Finding)>) {
-        let (state, now) = (&mut *self.state.lock(), Instant::now());
+        let state = &mut *self.state.lock();
+        let now = Instant::now();
         if state.findings.len() >= BODIES_MAX {
             state.findings.clear();
         }

@@ -130,7 +130,8 @@ impl AccountStore {
             let Some(place) = self.place_of(owner, blob).await? else {
                 return Ok(false);
             };
-            let (content, group) = (self.content_store(), owner.0);
+            let content = self.content_store();
+            let group = owner.0;
             if !content.has(group, blob) {
                 self.recall(owner.1, blob, &place).await?;
             }
@@ -238,7 +239,8 @@ impl AccountStore {
     }
 
     async fn cache(&self, bodies: Vec<Bytes>) -> Result<(), StoreError> {
-        let (store, cache_bytes) = (self.clone(), self.cold_tier()?.cache_bytes);
+        let store = self.clone();
+        let cache_bytes = self.cold_tier()?.cache_bytes;
         let cached = self
             .content_pool()
             .run(move || store.content_store().cache(&bodies, cache_bytes));

@@ -51,8 +51,9 @@ impl PackMap {
             let PackState::Live(contents) = pack.state else {
                 continue;
             };
-            let (pack, mut offset, mut summary_offset) =
-                (Arc::new((pack.id, contents)), packs::mail::FIRST_FRAME, 0);
+            let pack = Arc::new((pack.id, contents));
+            let mut offset = packs::mail::FIRST_FRAME;
+            let mut summary_offset = 0;
             for (body, number) in pack.1.bodies.iter().zip(0..) {
                 let place = Place {
                     pack: Arc::clone(&pack),

@@ -203,9 +203,12 @@ impl AccountStore {
             return self.replication().propose(group, entry).await;
         };
         if self.history_retention().is_none() {
-            (by.actor, by.decisions, by.tallies) = (None, Vec::new(), Vec::new());
+            by.actor = None;
+            by.decisions = Vec::new();
+            by.tallies = Vec::new();
         }
-        let (tallies, actor) = (self.tallies().lock().take(account, entry.time), by.actor.clone());
+        let tallies = self.tallies().lock().take(account, entry.time);
+        let actor = by.actor.clone();
         // Only an administrator can bring others, as the demo does for its past.
         by.tallies.extend_from_slice(&tallies);
         policy.attribution = (by != Attribution::default()).then(|| Box::new(by));

@@ -221,12 +221,11 @@ impl<T: Send + 'static> Scan<T> {
             (self.loaded, self.waited) = plan.prepare(self.next, self.waited).await?;
         }
         let content = GroupContent::after(&plan.store, plan.owner, &self.attempts);
-        let (step, next, loaded) = (
-            Arc::clone(&self.step),
-            self.next,
-            std::mem::take(&mut self.loaded),
-        );
-        let (planned, queued) = (Arc::clone(&plan), Instant::now());
+        let step = Arc::clone(&self.step);
+        let next = self.next;
+        let loaded = std::mem::take(&mut self.loaded);
+        let planned = Arc::clone(&plan);
+        let queued = Instant::now();
         let work = move || {
             let began = Instant::now();
             let (progress, reading) = with_read_time(|| planned.run_steps(&step, content, next, loaded));
@@ -235,7 +234,8 @@ impl<T: Send + 'static> Scan<T> {
             (progress, queued.elapsed().mul_f64(share))
         };
         let mut progress = self.run_slice(work).await?;
-        (self.next, self.loaded) = (progress.next, progress.loaded);
+        self.next = progress.next;
+        self.loaded = progress.loaded;
         if let Some((result, end, missing)) = progress.doubtful {
             let is_search = plan.kind != ScanKind::Listing;
             if !plan
@@ -322,7 +322,8 @@ impl Plan {
             if let Some(summary) = rest.first().and_then(|first| plan.reader.cached(first.blob)) {
                 return Ok(([Some(summary.bytes)].into(), waited));
             }
-            let (began, mut load) = (Instant::now(), std::pin::pin!(plan.load(rest)));
+            let began = Instant::now();
+            let mut load = std::pin::pin!(plan.load(rest));
             // A scan counts once, as soon as all its waits together have become long.
             if plan.kind != ScanKind::Background && waited < WaitLog::LONG {
                 match timeout(WaitLog::LONG.saturating_sub(waited), &mut load).await {
@@ -408,7 +409,8 @@ pub(crate) struct AtHand {
 impl AtHand {
     /// Returns a summary in which everything but the preview is current.
     pub(crate) fn any(&self, blob: BlobId) -> Option<Bytes> {
-        let (cursor, count) = (self.cursor.load(Ordering::Relaxed), self.summaries.len());
+        let cursor = self.cursor.load(Ordering::Relaxed);
+        let count = self.summaries.len();
         let mut positions = (cursor..count).chain(0..cursor.min(count));
         let position = positions.find(|position| self.summaries[*position].0 == blob)?;
         self.cursor.store(position, Ordering::Relaxed);

@@ -133,11 +133,13 @@ impl AccountStore {
 
     /// Returns how long it takes until the account's budget has room for these recipients. Zero if it never will.
     pub async fn sending_pause(&self, account: AccountId, recipients: usize) -> Result<Duration, StoreError> {
-        let (capacity, recipients) = (self.sending_limit(account).await?, recipients as u64);
+        let capacity = self.sending_limit(account).await?;
+        let recipients = recipients as u64;
         if capacity == 0 || recipients > capacity {
             return Ok(Duration::ZERO);
         }
-        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
+        let key = (account, Bucket::SentRecipients);
+        let now = self.environment().uptime();
         Ok(self
             .budgets()
             .buckets

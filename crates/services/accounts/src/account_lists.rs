@@ -166,7 +166,8 @@ impl AccountRouter {
         } else {
             self.clone()
         };
-        let (mut list, mut unavailable) = (AccountList::default(), BTreeSet::new());
+        let mut list = AccountList::default();
+        let mut unavailable = BTreeSet::new();
         for round in ids.chunks(CONCURRENT_CALLS_MAX) {
             let round = Vec::from_iter(
                 round

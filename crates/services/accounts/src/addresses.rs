@@ -256,7 +256,9 @@ impl AccountRouter {
         mut first: Option<AccountCommand>,
     ) -> Result<(), StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
-        let (address, credentials, limits) = (new.address.clone(), new.credentials.clone(), new.limits);
+        let address = new.address.clone();
+        let credentials = new.credentials.clone();
+        let limits = new.limits;
         let check = match first {
             // Lost mail comes back whatever the domain allows today.
             Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
@@ -396,7 +398,8 @@ impl AccountRouter {
     /// # Errors
     /// When a group is unavailable, or another account owns this account's address. No address is released in that case.
     pub async fn reconcile(&self, record: &AddressRecord) -> Result<(), StoreError> {
-        let (address, account) = (&record.address, record.account);
+        let address = &record.address;
+        let account = record.account;
         if let Some(info) = self.record_owner(record).await? {
             if let Some(state) = expected_state(address, &info) {
                 return self.take_address(address, account, state).await;

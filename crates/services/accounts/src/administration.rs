@@ -394,7 +394,8 @@ impl Administration for AccountRouter {
         if query.uid.is_some() {
             self.check_console()?;
         }
-        let (account, request) = (self.select(account).await?, self.new_request());
+        let account = self.select(account).await?;
+        let request = self.new_request();
         let by = self.cause.as_deref().filter(|_| self.check_support().is_ok());
         self.at_leader(account, |node| async move {
             match by {

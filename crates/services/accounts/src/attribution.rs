@@ -83,7 +83,8 @@ impl AccountRouter {
         command: &Command,
     ) -> Result<Reply, StoreError> {
         self.check_support()?;
-        let (id, by) = (self.new_request(), &self.attribution());
+        let id = self.new_request();
+        let by = &self.attribution();
         self.at_leader(account, |node| async move {
             node.propose_as(account, id, command.clone(), by).await
         })

@@ -123,7 +123,8 @@ impl AccountRouter {
         to: &Address,
         chosen: &[Address],
     ) -> Result<Vec<FoundTarget>, StoreError> {
-        let (account, domain) = (&info.account, DomainName::of(to));
+        let account = &info.account;
+        let domain = DomainName::of(to);
         let stays = DomainName::of(&account.address) == domain && !account.marks.has(AccountMarks::FORMER);
         if stays || !self.keeps_borders(to).await? {
             return Ok(Vec::new());

@@ -66,7 +66,8 @@ impl AccountRouter {
 
     async fn propose_idempotent(&self, subject: Subject, command: Command) -> Result<(), StoreError> {
         let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
-        let (subject, command) = (&subject, &command);
+        let subject = &subject;
+        let command = &command;
         let proposed = self.at_leader(slot, |node| async move {
             node.propose(subject.clone(), None, command.clone()).await
         });
@@ -134,7 +135,8 @@ impl AccountRouter {
     /// # Errors
     /// If the group of the account or of its domain is unavailable.
     pub async fn settle_member(&self, account: AccountId, former: &Address) -> Result<(), StoreError> {
-        let (mut listed_in, mut written) = (DomainName::of(former), None);
+        let mut listed_in = DomainName::of(former);
+        let mut written = None;
         for _ in 0..SETTLING_ROUNDS_MAX {
             let info = self.existing_account(account).await?;
             let entry = info.and_then(|info| Member::of(&info.account));
@@ -150,7 +152,8 @@ impl AccountRouter {
                 self.change_members(admission(name, vec![member], MemberCheck::Nothing))
                     .await?;
             }
-            (listed_in, written) = (domain, Some(entry));
+            listed_in = domain;
+            written = Some(entry);
         }
         Ok(())
     }
@@ -220,7 +223,8 @@ impl AccountRouter {
         if !domain.is_policy_pending {
             return stream::empty().boxed();
         }
-        let (pages, version) = (self.member_pages(&domain.name, None), domain.policy_version);
+        let pages = self.member_pages(&domain.name, None);
+        let version = domain.policy_version;
         let steps = try_unfold(
             (self.clone(), domain.name.clone(), pages),
             move |(router, name, mut pages)| async move {
@@ -258,7 +262,8 @@ impl AccountRouter {
     pub async fn index_all_accounts(&self) -> Result<u64, StoreError> {
         // Once every leader supports domains, new accounts are admitted by those who create them.
         self.all_domains().await?;
-        let (check, mut count) = (self.unless_in_progress(), 0);
+        let check = self.unless_in_progress();
+        let mut count = 0;
         let mut batches = self.accounts_and_teams().try_chunks(BATCH_ACCOUNTS);
         while let Some(batch) = batches.try_next().await.map_err(|failed| failed.1)? {
             let mut domains = BTreeMap::<DomainName, Vec<Member>>::new();
@@ -433,7 +438,8 @@ fn admission(name: DomainName, admitted: Vec<Member>, check: MemberCheck) -> Mem
 }
 
 fn release(name: DomainName, account: AccountId, check: MemberCheck) -> MemberChange {
-    let (admitted, released) = (Vec::new(), vec![account]);
+    let admitted = Vec::new();
+    let released = vec![account];
     MemberChange {
         name,
         admitted,

@@ -66,7 +66,8 @@ impl AccountRouter {
     pub(crate) async fn reconcile_link(&self, name: DomainName, link: Link) -> Result<(), StoreError> {
         let before = u128::from_be_bytes(link.key().0).checked_sub(1);
         let after = before.map(|key| LinkKey(key.to_be_bytes()));
-        let (domain, kind) = (&name, link.kind());
+        let domain = &name;
+        let kind = link.kind();
         let page = self.at_leader(name.id().slot(), |node| async move {
             node.domain_links(domain, kind, after, 1).await
         });
@@ -143,9 +144,11 @@ impl AccountRouter {
             let next = page.get(PAGE_LINKS as usize - 1).map(|last| Some(last.key()));
             Ok(Some((stream::iter(page).map(Ok), (router, name, next))))
         });
-        let (router, name) = (self.clone(), name.clone());
+        let router = self.clone();
+        let name = name.clone();
         let checks = pages.try_flatten().map_ok(move |link: Link| {
-            let (router, name) = (router.clone(), name.clone());
+            let router = router.clone();
+            let name = name.clone();
             async move {
                 let holder = match &link {
                     Link::Alias(alias) => router.holder_of(alias).await?,

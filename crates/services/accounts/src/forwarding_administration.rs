@@ -62,7 +62,8 @@ impl ForwardingAdministration for AccountRouter {
 
     async fn forward_set(&self, account: &AccountSelector, forward: Forward) -> Result<(), StoreError> {
         let info = self.stored_account(account).await?;
-        let (own, Forward { targets, keeps_copy }) = (&info.account, forward);
+        let own = &info.account;
+        let Forward { targets, keeps_copy } = forward;
         if !targets.is_empty() {
             self.check_password_is_own(account).await?;
             self.check_owner_may_send(&info)?;

@@ -253,10 +253,13 @@ impl AccountRouter {
             let proposed = self.propose(Subject::Account(account), Command::Import(command));
             return imported(proposed.await?);
         }
-        let (request, subject) = (self.new_request(), &Subject::Account(account));
-        let (command, contents) = (&command, &contents);
+        let request = self.new_request();
+        let subject = &Subject::Account(account);
+        let command = &command;
+        let contents = &contents;
         let added = self.at_leader(account, |node| async move {
-            let (subject, command) = (subject.clone(), command.clone());
+            let subject = subject.clone();
+            let command = command.clone();
             node.propose_with_content(subject, request, command, contents.clone())
                 .await
         });

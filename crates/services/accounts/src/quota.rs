@@ -27,7 +27,8 @@ impl AccountRouter {
             return Err(ForwardingError::IsTeam.into());
         }
         let limits = change.applied_to(account.limits);
-        let (old, new) = (account.limits.storage_bytes, limits.storage_bytes);
+        let old = account.limits.storage_bytes;
+        let new = limits.storage_bytes;
         if new != old {
             let set_by_source = self.values_from_source(info).await?.quota_bytes;
             if set_by_source.is_some_and(|bytes| bytes != new.unwrap_or(0)) {

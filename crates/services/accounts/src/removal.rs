@@ -73,7 +73,8 @@ impl AccountRouter {
         let Some(expected) = expected else {
             return Ok(counts.boxed());
         };
-        let (router, scope) = (self.clone(), scope.clone());
+        let router = self.clone();
+        let scope = scope.clone();
         let removals = async move {
             let found = removal.counted.load(Ordering::Relaxed);
             if found > expected {
@@ -108,7 +109,9 @@ impl AccountRouter {
     }
 
     async fn undo(self, account: AccountId, removal: String) -> Result<RemovalStep, StoreError> {
-        let (id, removal, by) = (self.new_request(), &removal, &self.attribution());
+        let id = self.new_request();
+        let removal = &removal;
+        let by = &self.attribution();
         self.at_leader(account, |node| async move {
             node.undo_removal(account, id, removal.clone(), by).await
         })
@@ -157,13 +160,11 @@ async fn step_of(listed: Result<AccountInfo, StoreError>, visit: Visit) -> Resul
 
 impl Removal {
     async fn call(&self, account: AccountId, expected: Option<u64>) -> Result<RemovalStep, StoreError> {
-        let (request, by) = (
-            &RemovalRequest {
-                expected,
-                ..self.request.clone()
-            },
-            &self.router.attribution(),
-        );
+        let request = &RemovalRequest {
+            expected,
+            ..self.request.clone()
+        };
+        let by = &self.router.attribution();
         self.router
             .at_leader(account, |node| async move {
                 node.remove_selected(account, request, by).await

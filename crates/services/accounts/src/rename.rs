@@ -23,7 +23,8 @@ impl AccountRouter {
         before: AccountInfo,
         address: Address,
     ) -> Result<(), StoreError> {
-        let (account, old) = (before.account.id, &before.account.address);
+        let account = before.account.id;
+        let old = &before.account.address;
         self.reclaim_address(&address, Some(account)).await?;
         if self.keeps_borders(&address).await? {
             Box::pin(self.change_address_recorded(&before, &address)).await?;

@@ -44,7 +44,8 @@ impl ScriptAdministration for AccountRouter {
         script: Script,
     ) -> Result<Vec<ScriptDiagnostic>, StoreError> {
         let Script { name, content } = script;
-        let (account, source) = (self.select(account).await?, &content);
+        let account = self.select(account).await?;
+        let source = &content;
         // Validate on the node that will run the script, since it knows what scripts may do.
         let diagnostics = self
             .at_leader(account, |node| async move {
@@ -82,7 +83,8 @@ impl ScriptAdministration for AccountRouter {
         filter: QueueFilter,
     ) -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError> {
         if let Some(account) = account {
-            let (account, filter) = (self.select(account).await?, &filter);
+            let account = self.select(account).await?;
+            let filter = &filter;
             let scope = QueueScope::Account(account);
             return self
                 .at_leader(account, |node| async move {

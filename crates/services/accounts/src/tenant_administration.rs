@@ -209,9 +209,11 @@ impl AccountRouter {
                 .map(Ok)
             })
             .try_flatten();
-        let (router, name) = (self.clone(), name.clone());
+        let router = self.clone();
+        let name = name.clone();
         let lookups = members.map_ok(move |member| {
-            let (router, name) = (router.clone(), name.clone());
+            let router = router.clone();
+            let name = name.clone();
             async move {
                 let found = router.account_in(&name, member.account).await?;
                 Ok(match found.filter(|(_, actual)| actual.is_team == lists_teams) {

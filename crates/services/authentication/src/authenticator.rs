@@ -140,7 +140,8 @@ impl Authenticator {
             return Ok(CheckOutcome::Decided(verdict));
         }
         let place = self.logins.enter().await.map_err(|_| StoreError::Overloaded)?;
-        let (guard, claimant) = (Arc::clone(&self.guard), claimant.clone());
+        let guard = Arc::clone(&self.guard);
+        let claimant = claimant.clone();
         // The hash goes on if the login is cancelled, so it holds the place itself.
         let hash = move || {
             let _place = place;

@@ -58,7 +58,8 @@ impl Provisioner {
     ) -> Result<Option<KnownUser>, StoreError> {
         let known = self.identities.look_up(query, account).await;
         known.map_err(|error| {
-            let (user, account) = (&query.name, account.map(|account| account.id));
+            let user = &query.name;
+            let account = account.map(|account| account.id);
             if error.is_retryable() {
                 // An unreachable source is logged once, not for each lookup.
                 tracing::debug!(%user, ?account, %error, "failed to look up user in the identity source");
@@ -410,10 +411,8 @@ impl Provisioner {
                         .ok_or(error);
                 }
             };
-            let (wanted, is_tied) = (
-                Address::candidates(profile.address.as_str()),
-                profile.key.is_some(),
-            );
+            let wanted = Address::candidates(profile.address.as_str());
+            let is_tied = profile.key.is_some();
             let record = self.provision(profile).await?;
             if !is_tied || wanted.contains(&record.address) {
                 return Ok(Some(record));

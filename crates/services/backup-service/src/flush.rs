@@ -26,7 +26,8 @@ enum Flushed {
 impl BackupAgent {
     /// Saves the committed entries that are not in the backup yet, for at most `timeout`.
     pub(crate) async fn flush(self: &Arc<Self>, timeout: Duration) {
-        let (agent, runtime) = (Arc::clone(self), Handle::current());
+        let agent = Arc::clone(self);
+        let runtime = Handle::current();
         let flushing = tokio::task::spawn_blocking(move || runtime.block_on(agent.flush_within(timeout)));
         if let Err(error) = flushing.await {
             tracing::error!(%error, "failed to flush backups");
@@ -63,7 +64,8 @@ impl BackupAgent {
             let flushed = self.flush_entries(id, &group).await;
             (id, group, flushed)
         });
-        let (mut flushes, mut needing_run) = (flushes.buffer_unordered(CONCURRENT_GROUPS_MAX), Vec::new());
+        let mut flushes = flushes.buffer_unordered(CONCURRENT_GROUPS_MAX);
+        let mut needing_run = Vec::new();
         while let Some((id, group, flushed)) = flushes.next().await {
             match flushed {
                 Ok(Flushed::Complete) => drop(unsaved.remove(&id)),
@@ -90,7 +92,8 @@ impl BackupAgent {
     pub(crate) async fn catch_up(self: &Arc<Self>, id: GroupId) -> Result<(), String> {
         let failed = |cause: &dyn std::fmt::Display| format!("the backup of group {} failed: {cause}", id.0);
         let group = self.group(id, self.store.steady_now());
-        let (agent, runtime) = (Arc::clone(self), Handle::current());
+        let agent = Arc::clone(self);
+        let runtime = Handle::current();
         // On a thread of its own, it also ends if the caller is cancelled.
         let flushing = async move {
             let flushed = agent.flush_entries(id, &group).await?;

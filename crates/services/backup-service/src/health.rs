@@ -232,7 +232,8 @@ impl BackupAgent {
     /// Lists the node markers. If this node's own is gone, opens the destination again.
     async fn markers(&self) -> backup::Result<BTreeSet<String>> {
         let repository = self.writable_repository().await?;
-        let (own, markers) = (repository.node_marker(), repository.node_markers().await?);
+        let own = repository.node_marker();
+        let markers = repository.node_markers().await?;
         if own.is_some_and(|own| markers.contains(own)) {
             repository.renew_takeover().await?;
             return Ok(markers);
@@ -304,7 +305,8 @@ impl BackupAgent {
         // The lock orders concurrent calls, so that an older marker never overwrites a newer one.
         let attached = self.attached.lock();
         let is_split = matches!(*self.destination_state.lock(), DestinationState::Split { .. });
-        let (of_backups, of_restores) = (self.problem(), self.restore_problem.lock().clone());
+        let of_backups = self.problem();
+        let of_restores = self.restore_problem.lock().clone();
         let is_restoring = of_backups.is_none() && of_restores.is_some();
         let problems = of_backups.into_iter().chain(of_restores);
         self.replicas.publish_backup_health(BackupHealth {

@@ -52,7 +52,8 @@ impl NodeBackups {
                 }
                 return Ok(Timestamp(0));
             };
-            let (agent, mut is_whole) = (self.agent()?, false);
+            let agent = self.agent()?;
+            let mut is_whole = false;
             if !may_be_empty {
                 agent.check_slots(group, &saved).await?;
             }
@@ -144,7 +145,8 @@ impl BackupAgent {
         let is_stale = Err(StoreError::unavailable(
             "the group's backup is older than a slot move, so only a restore into a new cluster finds all its accounts",
         ));
-        let ((slots, sources), mut unmoved) = (self.slots_of(group)?, BTreeSet::new());
+        let (slots, sources) = self.slots_of(group)?;
+        let mut unmoved = BTreeSet::new();
         for slot in &slots {
             match saved.slot_state(*slot).map_err(store_error)? {
                 None => unmoved.extend([*slot]),
@@ -176,10 +178,8 @@ impl BackupAgent {
 
     /// Returns whether the backup had all of every account. Subjects that have moved to another group since are left out.
     async fn refill_from(&self, group: GroupId, saved: &GroupState) -> Result<bool, StoreError> {
-        let (repository, (slots, _)) = (
-            self.repository().await.map_err(store_error)?,
-            self.slots_of(group)?,
-        );
+        let repository = self.repository().await.map_err(store_error)?;
+        let (slots, _) = self.slots_of(group)?;
         let domains = repository
             .group(group)
             .domains_at(None)
@@ -189,7 +189,8 @@ impl BackupAgent {
             .into_iter()
             .filter(|domain| slots.contains(&domain.name.id().slot()))
         {
-            let (subject, mut rows) = (Subject::Domain(domain.name.id()), MemoryRows::new());
+            let subject = Subject::Domain(domain.name.id());
+            let mut rows = MemoryRows::new();
             let configure = DomainCommand::Configure(DomainChange::of_all(domain.name, domain.settings));
             self.apply_to(&mut rows, &subject, Command::Domain(configure))?;
             self.replicas.refill(group, subject, &rows).await?;
@@ -264,7 +265,8 @@ impl BackupAgent {
         saved: &GroupState,
         mut blobs: BTreeSet<BlobId>,
     ) -> Result<usize, StoreError> {
-        let (content, mut lacking) = (self.store.content_store(), 0);
+        let content = self.store.content_store();
+        let mut lacking = 0;
         // An interrupted run has stored these. Adopting them keeps the sweep from removing them.
         for blob in Vec::from_iter(blobs.extract_if(.., |blob| content.has(group, *blob))) {
             content.adopt(group, blob, group).await?;

@@ -282,7 +282,8 @@ impl Restorer {
             limits: saved.account.limits,
             mailboxes: Vec::new(),
         };
-        let (router, rules) = (&self.service.router, read::login_rules(&saved.state.rows)?);
+        let router = &self.service.router;
+        let rules = read::login_rules(&saved.state.rows)?;
         let keeps_id = self.keeps_id(saved, address);
         // If a concurrent restore reserves the address first, the second attempt joins in creating its account.
         for _ in 0..2 {
@@ -314,12 +315,14 @@ impl Restorer {
         }
         // The server may deliver a quota warning as the account fills up, so INBOX must get its UIDs first.
         mailboxes.sort_by_key(|(mailbox, _)| !mailbox.name.is_inbox());
-        let (uids, mut wanted) = (&self.request.uids, Vec::new());
+        let uids = &self.request.uids;
+        let mut wanted = Vec::new();
         for (mailbox, is_subscribed) in mailboxes {
             let mut messages = messages_of(rows, &mailbox)?;
             messages.retain(|(record, _)| uids.is_empty() || uids.contains(record.uid));
             // A range may have holes, but one that matches nothing is a mistake.
-            let (found, mut unmatched) = (uids_of(&messages), UidSet::new());
+            let found = uids_of(&messages);
+            let mut unmatched = UidSet::new();
             for (first, last) in uids.ranges() {
                 if found.intersection(&UidSet::range(first, last)).is_empty() {
                     unmatched.insert_range(first, last);
@@ -510,7 +513,8 @@ impl Restorer {
         existing: &Account,
         mode: Mode,
     ) -> Result<(), StoreError> {
-        (target.id, target.rows) = (existing.id, self.current_rows(existing.id).await?);
+        target.rows = self.current_rows(existing.id).await?;
+        target.id = existing.id;
         if self.earlier_restore(existing, saved.id).is_none() {
             return Ok(());
         }
@@ -522,7 +526,8 @@ impl Restorer {
             Mode::Add(RestoreDestination::Separate) => {
                 let (unmoved, others) = partition(&saved.state.rows, &target.rows)?;
                 let others = Present::new(target.id, read::body_keys(&target.rows)?, &others);
-                (target.unmoved, target.elsewhere) = (unmoved, Some(Arc::new(Mutex::new(others))));
+                target.unmoved = unmoved;
+                target.elsewhere = Some(Arc::new(Mutex::new(others)));
             }
         }
         Ok(())

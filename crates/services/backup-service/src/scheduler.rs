@@ -118,7 +118,9 @@ impl BackupAgent {
             return self.save_until(stop).await;
         }
         // Use a dedicated thread, so that compression and encryption do not delay mail.
-        let (agent, stop, runtime) = (Arc::clone(self), stop.clone(), Handle::current());
+        let agent = Arc::clone(self);
+        let stop = stop.clone();
+        let runtime = Handle::current();
         let saving = tokio::task::spawn_blocking(move || runtime.block_on(agent.save_until(&stop)));
         if let Err(error) = saving.await {
             tracing::error!(%error, "the backup task failed; backups have stopped");
@@ -301,7 +303,8 @@ impl BackupAgent {
             Due::Request(RequestedScope::All) => Scope::GroupFull,
             Due::Request(RequestedScope::Accounts(accounts)) => Scope::Accounts(accounts),
         };
-        let (files, source) = (self.writable_repository().await?.group(id), self.paced_source(id));
+        let files = self.writable_repository().await?.group(id);
+        let source = self.paced_source(id);
         let progress = group.requests.lock().begin();
         let saved = files.save(line, scope, &source, &progress).await;
         let requested = match due {

@@ -174,7 +174,8 @@ impl Backups for BackupService {
             since: self.backups.store.steady_now(),
             account,
         };
-        let (backups, router) = (self.backups.clone(), self.router.clone());
+        let backups = self.backups.clone();
+        let router = self.router.clone();
         Ok(progress_stream(|mut sender| async move {
             loop {
                 let saving = groups.iter().map(|group| router.save_group(*group, request));
@@ -274,7 +275,8 @@ impl Backups for BackupService {
         request: RestoreRequest,
     ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
         let repository = self.repository(request.from).await?.with_groups(request.groups);
-        let (service, outlook) = (self.clone(), Outlook::default());
+        let service = self.clone();
+        let outlook = Outlook::default();
         let measured = outlook.clone();
         let steps = progress_stream(|sender| async move {
             let restorer = Restorer::new(service, repository, request, sender);

@@ -54,7 +54,8 @@ impl BackupAgent {
 
 impl GroupSource<'_> {
     async fn read_body(&self, blob: BlobId) -> Result<Bytes, StoreError> {
-        let (store, group) = (self.agent.store.clone(), self.group);
+        let store = self.agent.store.clone();
+        let group = self.group;
         let pace = self.pace.clone();
         pace.ready().await;
         // Backups have their own thread, and most bodies are read faster than another thread can be woken.
@@ -140,7 +141,8 @@ impl Source for GroupSource<'_> {
         let Some(topology) = topology.filter(|_| self.group == TOKEN_GROUP) else {
             return Vec::new();
         };
-        let (tokens, now) = (topology.api_tokens.values(), self.now());
+        let tokens = topology.api_tokens.values();
+        let now = self.now();
         let valid = tokens.filter(|token| token.expires > now);
         valid.map(|token| token.name.clone()).collect()
     }

@@ -290,7 +290,8 @@ impl LogArchive {
             last: self.taken,
             time: self.time,
         };
-        let (line, packs): (_, Vec<_>) = (self.line, written.packs.iter().map(|pack| pack.id).collect());
+        let line = self.line;
+        let packs: Vec<_> = written.packs.iter().map(|pack| pack.id).collect();
         let bytes = self
             .extend_timeline(name, &packs, lacking.len() as u64, source)
             .await?;
@@ -320,7 +321,8 @@ impl LogArchive {
         self.lacking_bodies += lacking.len() as u64;
         self.buffer.clear();
         self.buffered_since = None;
-        (self.written, self.bytes) = (self.taken, 0);
+        self.written = self.taken;
+        self.bytes = 0;
         Ok(written.bytes + bytes)
     }
 

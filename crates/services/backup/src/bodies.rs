@@ -61,10 +61,8 @@ impl GroupBodies {
             return Ok(lacking);
         }
         tracing::warn!(%account, count = lacking.len(), "the backup lacks bodies that are about to be offloaded; saving them again");
-        let (mut packs, wanted) = (
-            PackWriter::new(&self.files),
-            lacking.iter().map(|name| (account, *name)),
-        );
+        let mut packs = PackWriter::new(&self.files);
+        let wanted = lacking.iter().map(|name| (account, *name));
         save_bodies(source, &mut packs, wanted.collect(), &Progress::default()).await?;
         packs.finish().await?;
         self.add_new_packs().await?;
@@ -80,7 +78,8 @@ impl GroupBodies {
     }
 
     async fn add_new_packs(&mut self) -> Result<()> {
-        let (condemned, mut packs) = (self.files.condemned().await?, self.files.packs().await?);
+        let condemned = self.files.condemned().await?;
+        let mut packs = self.files.packs().await?;
         packs.retain(|pack| !condemned.contains_key(&pack.id) && !self.indexed.contains(&pack.id));
         let ids: Vec<_> = packs.iter().map(|pack| pack.id).collect();
         self.files

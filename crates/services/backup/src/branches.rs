@@ -162,7 +162,8 @@ impl Search<'_> {
     /// Removes a fork, and returns whether one of its branches remains.
     async fn decide(&mut self, index: u64, [one, other]: [SegmentName; 2]) -> Result<bool> {
         let takeovers = &self.group.takeovers().await?;
-        let (mut short, mut long) = (self.branch_from(one).await?, self.branch_from(other).await?);
+        let mut short = self.branch_from(one).await?;
+        let mut long = self.branch_from(other).await?;
         // The real cluster's branch may have days of files, so it is followed only as far as the other one.
         while !short.is_whole {
             if short.last_index() > long.last_index() {

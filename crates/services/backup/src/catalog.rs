@@ -57,7 +57,8 @@ impl GroupFiles {
             }
         };
         for line in self.timelines().await? {
-            let (runs, segments) = (self.runs(line).await?, self.segments(line).await?);
+            let runs = self.runs(line).await?;
+            let segments = self.segments(line).await?;
             catalog.lines.insert(line, TimelineFiles { runs, segments });
         }
         if catalog.manifest_damage.is_some() {
@@ -119,7 +120,8 @@ impl Catalog {
 
     /// Describes what cannot be checked if the manifest cannot be read.
     pub(crate) fn unchecked(&self) -> Option<Damage> {
-        let (mut damage, (_, files)) = (self.manifest_damage.clone()?, self.lines.last_key_value()?);
+        let mut damage = self.manifest_damage.clone()?;
+        let (_, files) = self.lines.last_key_value()?;
         let runs = files.runs.iter().map(|run| run.from.index);
         let end = runs.chain(files.segments.iter().map(|segment| segment.last.index));
         let end = end.max().unwrap_or_default();
@@ -191,7 +193,8 @@ impl TimelineFiles {
     fn unlogged_entries(&self) -> Option<(u64, u64)> {
         let complete = self.runs.iter().filter(|run| run.is_complete);
         let positions = complete.map(|run| run.from.index);
-        let (oldest, newest) = (positions.clone().min()?, positions.max()?);
+        let oldest = positions.clone().min()?;
+        let newest = positions.max()?;
         let log_start = self.segments.first().map_or(u64::MAX, |segment| segment.first);
         let last = newest.min(log_start.saturating_sub(1));
         (oldest < last).then(|| (oldest + 1, last))

@@ -77,7 +77,8 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn expected_groups(&self, last_group: Option<GroupId>) -> Result<Vec<GroupId>> {
-        let (mut recorded, mut retired) = (0, BTreeSet::new());
+        let mut recorded = 0;
+        let mut retired = BTreeSet::new();
         let found = self.groups().await?;
         for group in &found {
             match self.group(*group).manifest().await {
@@ -108,7 +109,8 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn coverage(&self, at: Option<Timestamp>, last_group: Option<GroupId>) -> Result<Coverage> {
-        let (mut coverage, mut too_late) = (Coverage::default(), Vec::new());
+        let mut coverage = Coverage::default();
+        let mut too_late = Vec::new();
         let expected = self.expected_groups(last_group).await?;
         let mut is_count_known = last_group.is_some();
         for group in &expected {
@@ -316,7 +318,8 @@ async fn had_unmoved_accounts(reader: &Arc<GroupReader>) -> Result<bool> {
         .runs()
         .into_iter()
         .rfind(|(_, run)| run.is_complete);
-    let (at, accounts) = (oldest.map(|(_, run)| run.ended), Accounts::None);
+    let at = oldest.map(|(_, run)| run.ended);
+    let accounts = Accounts::None;
     match reader.state(StateQuery { at, accounts }).await {
         Ok(Some(state)) => Ok(!unmoved_slots(&state)?.is_empty()),
         Ok(None) | Err(Error::Unrestorable(_)) => Ok(true),

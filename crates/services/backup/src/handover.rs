@@ -107,7 +107,8 @@ impl GroupReader {
             runs.retain(|(_, run)| run.is_complete && run.ended.0 <= latest);
             // The release ends the log instead. The time of such an entry is that of its archiving, which may be later.
             let wanted = StateQuery { at: None, ..wanted };
-            let (mut found, mut damage) = (None::<GroupState>, BTreeSet::new());
+            let mut found = None::<GroupState>;
+            let mut damage = BTreeSet::new();
             for run in runs {
                 let state = match self.state_from(vec![run], wanted, Some(cut)).await {
                     Ok(Some(state)) if cut.is_ahead_of(state.slot_state(cut.slot)?) => state,

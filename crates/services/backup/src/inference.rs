@@ -56,7 +56,8 @@ struct Evidence {
 impl Repository {
     /// Infers whether groups beyond `last` are missing.
     pub(crate) async fn infer_group_count(&self, last: u32) -> Result<GroupCount> {
-        let (mut evidence, mut count) = (Evidence::default(), GroupCount::Complete);
+        let mut evidence = Evidence::default();
+        let mut count = GroupCount::Complete;
         // The runs are enough for all but the smallest clusters.
         for reads_log in [false, true] {
             for group in self.groups().await? {
@@ -77,7 +78,9 @@ impl Repository {
 
 impl Evidence {
     async fn add_group(&mut self, reader: &Arc<GroupReader>, reads_log: bool) -> Result<()> {
-        let (at, accounts, group) = (None, Accounts::None, reader.files.group());
+        let at = None;
+        let accounts = Accounts::None;
+        let group = reader.files.group();
         let Some(state) = reader.state(StateQuery { at, accounts }).await? else {
             return Ok(());
         };
@@ -141,7 +144,8 @@ async fn scan_log(
     };
     let segments = stream::iter(files.segments.clone());
     let reads = segments.map(|name| async move { reader.files.segment(*line, &name).await });
-    let (mut reads, mut activated) = (reads.buffered(REQUESTS_MAX), BTreeMap::new());
+    let mut reads = reads.buffered(REQUESTS_MAX);
+    let mut activated = BTreeMap::new();
     while let Some(entries) = reads.next().await {
         for saved in entries? {
             let subject = saved.subject()?;
@@ -230,7 +234,8 @@ impl GroupFiles {
 }
 
 async fn find_unrecorded(reader: &GroupReader, records: &Records) -> Result<Vec<Damage>> {
-    let (files, mut found) = (&reader.files, Vec::new());
+    let files = &reader.files;
+    let mut found = Vec::new();
     let packs = packs_without_garbage(reader, records).await?;
     if packs.is_empty() {
         return Ok(found);

@@ -69,7 +69,8 @@ impl PackWriter {
     }
 
     fn close(&mut self) {
-        let (files, items) = (self.files.clone(), std::mem::take(&mut self.items));
+        let files = self.files.clone();
+        let items = std::mem::take(&mut self.items);
         self.bytes = 0;
         self.writing.spawn(async move {
             let key = files.key().cloned();

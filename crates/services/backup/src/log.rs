@@ -104,7 +104,8 @@ impl GroupFiles {
         link: Link,
     ) -> Result<u64> {
         let mut file = FileWriter::new(self.key(), Kind::Log, new_id());
-        let (mut frame, mut bytes) = (WireEntries::default(), 0);
+        let mut frame = WireEntries::default();
+        let mut bytes = 0;
         for saved in entries {
             bytes += saved.bytes();
             frame.entries.push(WireEntry {
@@ -115,7 +116,8 @@ impl GroupFiles {
             });
             if bytes >= FRAME_BYTES {
                 file.add(&frame.encode_to_vec());
-                (frame, bytes) = (WireEntries::default(), 0);
+                frame = WireEntries::default();
+                bytes = 0;
             }
         }
         frame.packs = packs.concat().into();
@@ -164,7 +166,8 @@ impl GroupFiles {
 
 /// Returns the contiguous segments that follow a position.
 pub(crate) fn contiguous(segments: &[SegmentName], from: Position) -> Vec<SegmentName> {
-    let (mut found, mut upto) = (Vec::new(), from.index);
+    let mut found = Vec::new();
+    let mut upto = from.index;
     // Segments are sorted, but may overlap: two leaders can archive the same entries.
     for segment in segments.iter().filter(|segment| segment.last.index > from.index) {
         if segment.first > upto + 1 {

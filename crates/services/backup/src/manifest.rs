@@ -86,7 +86,8 @@ impl Manifest {
     pub(crate) fn add_segment(&mut self, line: Timeline, segment: SegmentName) {
         let ends = &mut self.lines.entry(line).or_default().log_ends;
         let all = ends.iter().copied().chain([segment]);
-        let (first, last) = (all.clone().min(), all.max_by_key(|segment| segment.last.index));
+        let first = all.clone().min();
+        let last = all.max_by_key(|segment| segment.last.index);
         *ends = first.into_iter().chain(last).collect();
     }
 

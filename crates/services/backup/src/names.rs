@@ -68,7 +68,8 @@ impl Timeline {
 impl fmt::Display for RunName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Position { term, index } = self.from;
-        let (ended, is_complete) = (self.ended.0, u8::from(self.is_complete));
+        let ended = self.ended.0;
+        let is_complete = u8::from(self.is_complete);
         write!(
             formatter,
             "{ended:012x}-{index:x}-{term:x}-{is_complete}-{:08x}",
@@ -91,7 +92,8 @@ impl RunName {
 
 impl fmt::Display for SegmentName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (first, Position { term, index }) = (self.first, self.last);
+        let first = self.first;
+        let Position { term, index } = self.last;
         if self.is_gap() {
             write!(formatter, "{first:016x}-*")
         } else {

@@ -91,7 +91,8 @@ type Period = (Timestamp, Timestamp);
 fn last_in_service<T>(mut clusters: Vec<(Period, T)>) -> Option<T> {
     clusters.sort_by_key(|(period, _)| *period);
     let last = clusters.into_iter().reduce(|older, newer| {
-        let ((_, ended), (began, last)) = (older.0, newer.0);
+        let (_, ended) = older.0;
+        let (began, last) = newer.0;
         let has_succeeded = last.0.saturating_sub(ended.0) > ended.0.saturating_sub(began.0);
         if has_succeeded { newer } else { older }
     });

@@ -66,7 +66,8 @@ pub(crate) struct PackBuilder {
 
 impl PackBuilder {
     pub(crate) fn new(key: Option<&BackupKey>) -> Self {
-        let (id, items) = (new_id(), Vec::new());
+        let id = new_id();
+        let items = Vec::new();
         Self {
             file: FileWriter::new(key, Kind::Pack, id),
             index: PackIndex { id, items },
@@ -111,8 +112,9 @@ impl PackIndex {
 
     /// Rebuilds the index of a pack that has lost it from the frames that remain: an item's name is its hash.
     pub(crate) fn rebuild(key: Option<&BackupKey>, id: FileId, pack: &Bytes) -> Self {
-        let (reader, mut items, mut offset) =
-            (FrameReader::new(key, Kind::Pack, id), Vec::new(), HEADER_BYTES);
+        let reader = FrameReader::new(key, Kind::Pack, id);
+        let mut items = Vec::new();
+        let mut offset = HEADER_BYTES;
         for number in 0.. {
             let prefix = pack
                 .get(offset..)
@@ -151,7 +153,8 @@ impl PackIndex {
 
     /// Returns the fraction of bytes in items that match `is_counted`.
     pub(crate) fn share_of(&self, mut is_counted: impl FnMut(&BlobId) -> bool) -> f64 {
-        let (mut counted, mut all) = (0_u64, 0_u64);
+        let mut counted = 0_u64;
+        let mut all = 0_u64;
         for (name, length) in &self.items {
             all += u64::from(*length);
             counted += u64::from(is_counted(name)) * u64::from(*length);

@@ -279,8 +279,11 @@ impl GroupFiles {
         }
         let mut all: Vec<RunName> = runs.iter().map(|(_, run)| *run).collect();
         all.sort_unstable();
-        let (mut kept, mut plan) = (retention.kept(&all), Plan::default());
-        plan.since = now.before(retention.pitr_window);
+        let mut kept = retention.kept(&all);
+        let mut plan = Plan {
+            since: now.before(retention.pitr_window),
+            ..Plan::default()
+        };
         // Superseded runs must not displace those of the current history.
         let succession = self.takeovers().await?.succession(&runs);
         all.retain(|run| !succession.supersedes(run.from.term, run.ended));
@@ -386,8 +389,11 @@ fn select_for_repacking(
     live: &HashSet<HashPrefix>,
     now: Timestamp,
 ) -> (Vec<FileId>, Vec<Pack>, Vec<Pack>) {
-    let (mut sources, mut small, mut kept) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut unused, mut found) = (Vec::new(), HashSet::new());
+    let mut sources = Vec::new();
+    let mut small = Vec::new();
+    let mut kept = Vec::new();
+    let mut unused = Vec::new();
+    let mut found = HashSet::new();
     for pack in packs {
         let share = pack
             .index
@@ -419,7 +425,8 @@ fn select_for_repacking(
 /// Returns how many of the smallest packs to merge, given their sizes in ascending order. The result is at least twice as
 /// large as any of them, so an item is rewritten only a logarithmic number of times.
 pub(crate) fn merge_count(sizes: impl ExactSizeIterator<Item = u64>) -> usize {
-    let (mut count, mut smaller) = (0, 0);
+    let mut count = 0;
+    let mut smaller = 0;
     for (number, bytes) in (1..=MERGE_PACKS_MAX.max(sizes.len() / 8)).zip(sizes) {
         if number >= MERGE_PACKS_MIN && bytes <= smaller {
             count = number;

@@ -76,7 +76,9 @@ impl GroupReader {
 
     /// Returns the files that explain why these items cannot be read.
     pub(crate) async fn blame(&self, lost: &[BlobId]) -> Result<BTreeSet<Damage>> {
-        let (packs, mut blamed, mut has_unlisted) = (self.packs().await?, BTreeSet::new(), false);
+        let packs = self.packs().await?;
+        let mut blamed = BTreeSet::new();
+        let mut has_unlisted = false;
         for name in lost {
             let holders = packs.items.packs_with(name);
             has_unlisted |= holders.is_empty();
@@ -145,7 +147,8 @@ impl GroupFiles {
         let reads =
             stream::iter(self.packs().await?).map(|pack| async move { self.index_or_rebuilt(&pack).await });
         let mut reads = reads.buffer_unordered(REQUESTS_MAX);
-        let (mut index, mut damaged) = (Index::default(), Vec::new());
+        let mut index = Index::default();
+        let mut damaged = Vec::new();
         while let Some(read) = reads.next().await {
             let (pack, damage) = read?;
             index.add(&pack);
@@ -166,7 +169,8 @@ impl GroupFiles {
             Err(error) if error.is_loss() => bytes::Bytes::new(),
             bytes => bytes?,
         };
-        let (key, id) = (self.key().cloned(), pack.id);
+        let key = self.key().cloned();
+        let id = pack.id;
         let rebuilt = compute(move || PackIndex::rebuild(key.as_ref(), id, &bytes));
         Ok((rebuilt.await?, Some(damage)))
     }

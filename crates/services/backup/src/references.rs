@@ -67,7 +67,8 @@ impl GroupFiles {
         cached: &LogReferences,
     ) -> Result<LogReferences> {
         let reads = stream::iter(records.segments.clone()).map(|(line, segment)| async move {
-            let (path, mut bodies) = (log::path(line, &segment), Vec::new());
+            let path = log::path(line, &segment);
+            let mut bodies = Vec::new();
             if let Some(bodies) = cached.get(&path) {
                 return Ok((path, bodies.clone()));
             }
@@ -82,7 +83,8 @@ impl GroupFiles {
 
     /// Returns the references of these segments, and caches them. Rebuilds a damaged or missing cache.
     pub(crate) async fn update_log_references(&self, records: &Records) -> Result<LogReferences> {
-        let (stored, kind) = (self.get(LOG_REFERENCES).await, Kind::LogReferences);
+        let stored = self.get(LOG_REFERENCES).await;
+        let kind = Kind::LogReferences;
         let frames = match stored.and_then(|data| Ok(file::read((self.key(), kind), LOG_REFERENCES, data)?)) {
             Err(error) if error.is_loss() => Vec::new(),
             read => read?.1,

@@ -45,7 +45,8 @@ impl GroupFiles {
             let index = self.pack_index(&file).await?;
             Result::Ok(Pack { file, index })
         });
-        let (mut reads, mut packs) = (reads.buffer_unordered(REQUESTS_MAX), Vec::new());
+        let mut reads = reads.buffer_unordered(REQUESTS_MAX);
+        let mut packs = Vec::new();
         while let Some(pack) = reads.next().await {
             match pack {
                 Err(error) if error.is_loss() => {}
@@ -136,7 +137,8 @@ impl<'a> ItemScan<'a> {
 
     /// Fetches the unread items of the next large pack, or of several small ones concurrently.
     async fn fetch(&mut self) -> Result<()> {
-        let (mut reads, mut bytes) = (Vec::new(), 0);
+        let mut reads = Vec::new();
+        let mut bytes = 0;
         while reads.len() < REQUESTS_MAX
             && bytes < PACK_BYTES as u64
             && let Some(pack) = self.packs.next()

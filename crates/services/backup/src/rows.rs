@@ -41,7 +41,9 @@ impl WireRows {
 
 /// Splits rows, sorted by key, into items.
 pub(crate) fn chunk(rows: Vec<(Bytes, Bytes)>) -> Vec<Bytes> {
-    let (mut items, mut item, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut item = Vec::new();
+    let mut bytes = 0;
     for (key, value) in rows {
         bytes += key.len() + value.len();
         let ends =

@@ -126,7 +126,9 @@ impl GroupFiles {
                     group = self.group().0,
                     "slots have left during a backup run; repeating it for what has changed"
                 );
-                (from, header, before) = (now, later_header, run);
+                from = now;
+                header = later_header;
+                before = run;
                 continue;
             }
             run.packs = packs.into_iter().chain(new.iter().map(|pack| pack.id)).collect();
@@ -311,7 +313,8 @@ pub(crate) async fn save_bodies(
 ) -> Result<BTreeSet<BlobId>> {
     let reads =
         stream::iter(names).map(|(account, name)| async move { (name, source.body(account, name).await) });
-    let (mut reads, mut lost) = (reads.buffered(CONCURRENT_BODIES_MAX), BTreeSet::new());
+    let mut reads = reads.buffered(CONCURRENT_BODIES_MAX);
+    let mut lost = BTreeSet::new();
     while let Some((name, body)) = reads.next().await {
         match body {
             Ok(data) => {

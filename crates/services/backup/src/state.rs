@@ -131,8 +131,10 @@ impl GroupReader {
         wanted: StateQuery,
         cut: Option<Cut>,
     ) -> Result<Option<GroupState>> {
-        let (mut damage, mut needed) = (BTreeSet::new(), 0);
-        let (mut base, mut newer) = (None::<(Timeline, RunName, Run)>, BTreeMap::new());
+        let mut damage = BTreeSet::new();
+        let mut needed = 0;
+        let mut base = None::<(Timeline, RunName, Run)>;
+        let mut newer = BTreeMap::new();
         for (line, name) in runs {
             let is_older = |base: &RunName| name.is_complete || (base.is_complete && name < *base);
             if base.as_ref().is_some_and(|(_, base, _)| is_older(base)) {
@@ -194,7 +196,9 @@ impl GroupReader {
 impl GroupState {
     /// Reads the log up to the requested time. Returns the index up to which it has no gap.
     async fn load_entries(&mut self) -> Result<u64> {
-        let (reader, wanted, line) = (Arc::clone(&self.reader), self.wanted, self.line);
+        let reader = Arc::clone(&self.reader);
+        let wanted = self.wanted;
+        let line = self.line;
         let last_time = wanted.at.map(|at| at.0.saturating_add(CLOCK_SKEW_MAX));
         let mut segments = reader.catalog.log_after(line, &self.name);
         let last = segments
@@ -206,8 +210,10 @@ impl GroupState {
             stream::iter(segments).map(|name| async move { (name, files.segment(line, &name).await) });
         let mut reads = reads.buffered(REQUESTS_MAX);
         // Two leaders may have archived the same entries, so files can overlap and substitute for each other.
-        let (mut reached, mut seen) = (self.name.from.index, self.name.from.index);
-        let (mut unreadable, mut time_reached) = (Vec::new(), Timestamp(0));
+        let mut reached = self.name.from.index;
+        let mut seen = self.name.from.index;
+        let mut unreadable = Vec::new();
+        let mut time_reached = Timestamp(0);
         while self.released.is_none()
             && let Some((name, entries)) = reads.next().await
         {
@@ -225,7 +231,8 @@ impl GroupState {
             }
             seen = seen.max(name.last.index);
             if is_contiguous {
-                (reached, time_reached) = (seen, time_reached.max(name.time));
+                reached = seen;
+                time_reached = time_reached.max(name.time);
             }
         }
         unreadable.retain(|(name, _)| name.last.index > reached && wanted.includes(time_reached));
@@ -418,7 +425,8 @@ impl GroupState {
         if let Some(inherited) = self.inherited_account(id).await? {
             return Ok(read::account(&inherited.rows)?.map(|_| inherited));
         }
-        let (mut damage, mut current) = (BTreeSet::new(), Some(self));
+        let mut damage = BTreeSet::new();
+        let mut current = Some(self);
         while let Some(state) = current {
             damage.extend(state.damage.iter().cloned());
             let newer = state.newer.get(&id).map(|(ended, saved)| (*ended, Some(saved)));
@@ -513,7 +521,8 @@ impl GroupState {
 
     /// Returns the rows that a run saved; none for an account that it does not have.
     pub(crate) async fn rows_of(&self, saved: Option<&SavedAccount>) -> Result<MemoryRows> {
-        let (mut rows, mut lost) = (MemoryRows::new(), Vec::new());
+        let mut rows = MemoryRows::new();
+        let mut lost = Vec::new();
         let Some(saved) = saved else { return Ok(rows) };
         let items = self.reader.packs().await?.items.read(&saved.rows).await?;
         for (name, item) in saved.rows.iter().zip(items) {
@@ -547,7 +556,8 @@ impl GroupState {
         mut rows: MemoryRows,
         last: u64,
     ) -> Result<(MemoryRows, Vec<BlobId>)> {
-        let (mut header, mut added) = (self.header.clone(), Vec::new());
+        let mut header = self.header.clone();
+        let mut added = Vec::new();
         let mut steps = self.entries_of(&Subject::Header).peekable();
         for saved in self
             .entries_of(&Subject::Account(id))

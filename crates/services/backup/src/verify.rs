@@ -124,7 +124,8 @@ impl GroupFiles {
         pack: PackFile,
         progress: &Progress,
     ) -> Result<(Vec<BlobId>, Option<Damage>)> {
-        let (name, id): (String, FileId) = (names::pack(pack.id), pack.id);
+        let name: String = names::pack(pack.id);
+        let id: FileId = pack.id;
         let (index, damage) = self.index_or_rebuilt(&pack).await?;
         let bytes = match self.get(&name).await {
             Err(error) if error.is_loss() => Bytes::new(),
@@ -133,7 +134,8 @@ impl GroupFiles {
         progress.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         let has_header =
             Frames::begin((self.key(), Kind::Pack), bytes.clone()).is_some_and(|frames| frames.id == id);
-        let (key, all) = (self.key().cloned(), index.names().count());
+        let key = self.key().cloned();
+        let all = index.names().count();
         let intact = compute(move || index.intact(key.as_ref(), &bytes)).await?;
         let detail = match all - intact.len() {
             0 => (!has_header).then(|| "damaged (header)".to_owned()),
@@ -301,7 +303,8 @@ impl Check {
             Err(Error::Unrestorable(_)) => HashMap::new(),
             rows => messages_by_body(&rows?)?,
         };
-        let (mut is_truncated, mut lost_messages) = (false, 0);
+        let mut is_truncated = false;
+        let mut lost_messages = 0;
         match state.account(id).await {
             Ok(Some(found)) => {
                 let account = read::account(&found.rows)?;
@@ -314,7 +317,8 @@ impl Check {
                     let most = messages.entry(body).or_default();
                     *most = count.max(*most);
                 }
-                (is_truncated, lost_messages) = (found.is_truncated, found.lost_messages);
+                is_truncated = found.is_truncated;
+                lost_messages = found.lost_messages;
                 self.needed.extend(found.damage);
             }
             // It was purged or moved away within the period.

@@ -101,7 +101,8 @@ pub(crate) async fn store_generated_content(
     incoming
         .charge_content(contents.values().map(|bytes| bytes.len() as u64).sum())
         .await?;
-    let (store, contents) = (incoming.store, contents.into_values().cloned().collect());
+    let store = incoming.store;
+    let contents = contents.into_values().cloned().collect();
     store
         .stage_contents(store.group_of(incoming.account), contents)
         .await

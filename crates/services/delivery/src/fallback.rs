@@ -70,7 +70,8 @@ impl Fallbacks {
         )) = stored
         {
             for copy in &mut delivery.copies {
-                (copy.mailbox, copy.create) = (MailboxName::inbox(), true);
+                copy.mailbox = MailboxName::inbox();
+                copy.create = true;
                 copy.message.flags.keywords.clear();
             }
             stored = self

@@ -184,10 +184,8 @@ impl Incoming<'_> {
     /// If the content cannot be read.
     pub async fn bytes(&self, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let Some(bytes) = &self.bytes else {
-            let (owner, blob) = (
-                (self.store.group_of(self.account), self.account),
-                self.content.blob,
-            );
+            let owner = (self.store.group_of(self.account), self.account);
+            let blob = self.content.blob;
             if !self.is_stored {
                 Box::pin(self.store.fetch_uploaded(owner, blob)).await?;
             }

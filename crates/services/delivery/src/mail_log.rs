@@ -165,7 +165,8 @@ pub(crate) fn attribution(
 pub(crate) async fn log_committed(store: &AccountStore, account: AccountId, events: Vec<MailEvent>) {
     for mut event in events {
         if let (None, Some(name), Some(id)) = (event.to_account, event.to_mailbox.clone(), event.email_id) {
-            let (group, subject) = (store.group_of(account), Subject::Account(account));
+            let group = store.group_of(account);
+            let subject = Subject::Account(account);
             let found = store.query_local(CallCost::Short, group, subject, move |rows| {
                 find_copy(rows, name, id)
             });

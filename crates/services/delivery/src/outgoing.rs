@@ -385,7 +385,8 @@ impl Outbox {
     /// Sends messages one at a time, earliest due first, until the token is cancelled. The connection is reused while
     /// there is more to send.
     async fn run_sender(&self, router: &AccountRouter, stop: &CancellationToken) {
-        let (mut connection, mut failures) = (None::<Box<dyn Connection>>, 0_u32);
+        let mut connection = None::<Box<dyn Connection>>;
+        let mut failures = 0_u32;
         while !stop.is_cancelled() {
             let kept = connection.as_ref().map_or(Duration::MAX, |_| IDLE_TIMEOUT);
             let next = self.schedule.next(|| self.store.steady_now());

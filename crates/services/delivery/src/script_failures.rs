@@ -78,7 +78,8 @@ impl ScriptFailures {
 
     async fn notify_script_failure(&self, account: AccountId, script: &ScriptName) -> Result<(), StoreError> {
         let about = TrackingKey::of(&[b"script failure", script.as_str().as_bytes()]);
-        let (name, now) = (script.clone(), self.store.steady_now());
+        let name = script.clone();
+        let now = self.store.steady_now();
         let unreported = self.store.read_account(account, move |rows| {
             if read::is_tracked(rows, about, now)? {
                 return Ok(None);

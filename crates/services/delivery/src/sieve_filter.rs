@@ -343,7 +343,8 @@ impl SieveFilter {
         known: Prefetched,
     ) -> Result<ScriptEnvironment, StoreError> {
         let now = incoming.store.environment().now().seconds();
-        let (to, addresses) = (incoming.recipient().await?, addresses(account));
+        let to = incoming.recipient().await?;
+        let addresses = addresses(account);
         Ok(ScriptEnvironment {
             resolved_user: environment::resolved_user(&to, incoming.detail, &addresses),
             envelope: Envelope {
@@ -415,7 +416,8 @@ impl SieveFilter {
                 .any(|script| script.is_own)
                 .then_some(ScriptWork::Delivery),
         };
-        let (store, account) = (owner.store.clone(), owner.account);
+        let store = owner.store.clone();
+        let account = owner.account;
         let run = move || {
             let before = cpu_time();
             let outcome = context.run(&scripts, &options);

@@ -99,7 +99,8 @@ impl SpamTraining {
         if self.filter.is_none() {
             return;
         }
-        let (subject, target) = (Subject::Account(account), copied.target);
+        let subject = Subject::Account(account);
+        let target = copied.target;
         let class = self.store.query_local(
             CallCost::Short,
             self.store.group_of(account),

@@ -210,7 +210,8 @@ impl Webhooks {
 
     /// Commits what is confirmed if that is due, and makes one attempt. Returns `false` if the receiver has failed.
     async fn step(&self, options: &WebhookOptions, queue: AccountQueue) -> Result<bool, StoreError> {
-        let (progress, now) = (self.update(queue, |_| {}), self.store.steady_now());
+        let progress = self.update(queue, |_| {});
+        let now = self.store.steady_now();
         if progress
             .uncommitted
             .is_some_and(|(count, due)| due <= now || count >= UNCOMMITTED_MAX)
@@ -266,7 +267,8 @@ impl Webhooks {
         self.update(queue, |progress| {
             let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
             let due = if is_departing { now } else { due };
-            (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));
+            progress.confirmed = number;
+            progress.uncommitted = Some((count + 1, due));
         });
         Ok(true)
     }
@@ -303,7 +305,8 @@ impl Webhooks {
     /// Returns when a queue next needs a sender; `None` if it is empty, or another node leads it.
     async fn status(&self, queue: AccountQueue) -> Option<QueueStatus> {
         let progress = self.progress.lock().get(&queue).copied().unwrap_or_default();
-        let (now, never) = (self.store.steady_now(), Timestamp(u64::MAX));
+        let now = self.store.steady_now();
+        let never = Timestamp(u64::MAX);
         let lane = match progress.failures {
             // A single failure must not put an account behind those that are always rejected.
             0 | 1 => Lane::Main,

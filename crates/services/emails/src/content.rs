@@ -113,7 +113,8 @@ impl EmailService {
         let messages = BTreeSet::from_iter(messages);
         let count = messages.len();
         let records = self.store.read_messages(account, count as u64, move |rows| {
-            let (mut by_mailbox, mut records) = (BTreeMap::<MailboxId, UidSet>::new(), Vec::new());
+            let mut by_mailbox = BTreeMap::<MailboxId, UidSet>::new();
+            let mut records = Vec::new();
             for (mailbox, uid) in messages {
                 by_mailbox.entry(mailbox).or_default().insert(uid);
             }
@@ -208,7 +209,8 @@ impl EmailService {
         blob: BlobId,
         summary: Bytes,
     ) -> Result<Vec<u32>, StoreError> {
-        let (group, cache) = (self.store.group_of(account), Arc::clone(&self.part_sizes));
+        let group = self.store.group_of(account);
+        let cache = Arc::clone(&self.part_sizes);
         let parts = SummaryRef::parse(&summary).map_err(|_| DAMAGED)?.parts();
         let parts = Vec::from_iter(parts.iter().map(|part| {
             let is_encoded = matches!(
@@ -248,7 +250,9 @@ fn decoded_size(
     body: mail_message::Span,
     encoding: TransferEncoding,
 ) -> Result<u32, StoreError> {
-    let (mut decoder, mut decoded, mut size) = (TransferDecoder::new(encoding), Vec::new(), 0);
+    let mut decoder = TransferDecoder::new(encoding);
+    let mut decoded = Vec::new();
+    let mut size = 0;
     for offset in (0..body.len()).step_by(PIECE_BYTES as usize) {
         let piece = body.partial(offset, PIECE_BYTES);
         decoder.push(&content.read(blob, piece.start(), piece.len())?, &mut decoded);

@@ -107,7 +107,8 @@ impl EmailService {
         search: TextSearch<'_>,
     ) -> Result<Option<QueryChanges>, StoreError> {
         let (view, Listing { ids, total }) = self.list(viewer, query, usize::MAX, search).await?;
-        let (state, version) = (view.header.states.email, view.header.version);
+        let state = view.header.states.email;
+        let version = view.header.version;
         let changed = if viewer.scope.is_some() {
             let later = view.shared_changes(ObjectType::Email, since);
             later.map(|later| later.fold(Changed::default(), |changed, (_, change)| changed.with(change)))
@@ -162,7 +163,8 @@ impl EmailService {
         wanted: usize,
         search: TextSearch<'_>,
     ) -> Result<(HeldView, Listing), StoreError> {
-        let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
+        let mut findings = Findings::of(query);
+        let until = Instant::now() + SEARCH_TIME_MAX;
         let mut view = self.current(viewer).await?;
         if let Some(listing) = Findings::repeat(&view, query, wanted) {
             return Ok((view, listing));

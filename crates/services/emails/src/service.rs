@@ -65,7 +65,8 @@ impl EmailService {
         {
             return Ok(snapshot);
         }
-        let (view, wanted) = (self.current(viewer).await?, selection.clone());
+        let view = self.current(viewer).await?;
+        let wanted = selection.clone();
         let mut snapshot = if selection.threads.is_empty() {
             view.snapshot(selection)
         } else {
@@ -88,7 +89,8 @@ impl EmailService {
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
-        let (account, mut merger) = (viewer.account, log::Merger::new(of, since, objects_max));
+        let account = viewer.account;
+        let mut merger = log::Merger::new(of, since, objects_max);
         if viewer.scope.is_some() {
             let view = self.current(viewer).await?;
             let merged = view
@@ -139,7 +141,8 @@ impl EmailService {
                 "JMAP needs `facteur cluster finalize-upgrade`",
             ));
         }
-        let (account, until) = (viewer.account, Instant::now() + INDEXING_TIME_MAX);
+        let account = viewer.account;
+        let until = Instant::now() + INDEXING_TIME_MAX;
         let mut view = self.latest(viewer).await?;
         while !view.is_indexed() {
             if Instant::now() > until {

@@ -62,7 +62,8 @@ impl Account {
 
     /// Lists the messages of a mailbox, starting at UID `first`.
     async fn list(&self, mailbox: MailboxId, first: Uid) -> Result<Contents, StoreError> {
-        let (mut all, mut next) = (Contents::new(), Some(first));
+        let mut all = Contents::new();
+        let mut next = Some(first);
         while let Some(first) = next {
             let request = ExportQuery {
                 mailbox,

@@ -27,7 +27,9 @@ pub struct AccountEntry {
 /// Returns the deduplicated accounts and the numbers of the invalid lines.
 #[must_use]
 pub fn read_accounts(text: &str) -> (Vec<AccountEntry>, Vec<usize>) {
-    let (mut accounts, mut invalid, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut accounts = Vec::new();
+    let mut invalid = Vec::new();
+    let mut known = BTreeSet::new();
     let lines = text.lines().map(str::trim).zip(1..);
     for (line, number) in lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#')) {
         match account(line, number) {

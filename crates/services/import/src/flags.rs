@@ -21,7 +21,8 @@ pub(crate) fn named(names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> NamedF
 /// Returns the flags that can be stored, and an alteration for each that cannot: some servers invent names with a backslash,
 /// or keywords that are not atoms. `\Recent` belongs to a session, so dropping it loses nothing.
 pub(crate) fn parse(names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> (NamedFlags, Vec<Alteration>) {
-    let (mut flags, mut dropped) = (NamedFlags::default(), Vec::new());
+    let mut flags = NamedFlags::default();
+    let mut dropped = Vec::new();
     for name in names {
         let name = String::from_utf8_lossy(name.as_ref());
         if let Some((_, flag)) = SYSTEM.iter().find(|(known, _)| known.eq_ignore_ascii_case(&name)) {

@@ -142,7 +142,8 @@ impl MailLocation {
         };
         let mut owners = HashMap::new();
         for account in accounts {
-            let (path, address) = (template.of(&account.user), &account.address);
+            let path = template.of(&account.user);
+            let address = &account.address;
             if let Some(other) = owners
                 .insert(path.clone(), address)
                 .filter(|other| *other != address)

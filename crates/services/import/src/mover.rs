@@ -226,7 +226,8 @@ impl Mover<'_> {
             match (copied, pauses.next()) {
                 (Err(error), Some(pause)) if error.is_retryable() => sleep(backoff(&error, *pause)).await,
                 (copied, _) => {
-                    let (name, pending) = (&found.name, std::mem::take(&mut stats.pending));
+                    let name = &found.name;
+                    let pending = std::mem::take(&mut stats.pending);
                     return (name, stats.close(name, copied.err().as_ref()), pending);
                 }
             }

@@ -62,7 +62,8 @@ impl PopServer {
         let _ = dialogue.run_command("QUIT", "").await;
         let messages = names.iter().filter_map(|line| {
             let (number, name) = line.split_once(' ')?;
-            let (uidl, size) = (Uidl::parse(name.trim())?, *sizes.get(number)?);
+            let uidl = Uidl::parse(name.trim())?;
+            let size = *sizes.get(number)?;
             Some(PopMessage { uidl, size })
         });
         Ok(messages.collect())

@@ -75,18 +75,21 @@ impl ScriptMigration {
         site: &SiteNames,
         target_name: impl Fn(&MailboxName) -> Option<MailboxName>,
     ) -> Self {
-        let (mut listed, mut by_inventory_name) = (BTreeMap::new(), BTreeMap::new());
+        let mut listed = BTreeMap::new();
+        let mut by_inventory_name = BTreeMap::new();
         for found in &inventory.mailboxes {
             if let Some(name) = target_name(&found.name) {
                 listed.insert(decoded(&found.location), name.clone());
                 by_inventory_name.insert(found.name.to_string(), name);
             }
         }
-        let (mut naming, style) = (inventory.naming.clone(), site.style.clone());
+        let mut naming = inventory.naming.clone();
+        let style = site.style.clone();
         let is_guessed = naming.shared.is_none() && style.is_native();
         if naming.shared.is_none() && !style.is_native() {
             // A site has such a style because its old server had it.
-            (naming.prefix, naming.separator) = (style.prefix().to_owned(), Some(style.separator()));
+            naming.prefix = style.prefix().to_owned();
+            naming.separator = Some(style.separator());
         }
         Self {
             naming,
@@ -163,7 +166,8 @@ impl ScriptMigration {
         if old.eq_ignore_ascii_case("INBOX") {
             return old.to_owned();
         }
-        let (existing, translated) = (self.existing(old), self.naming.translate(old));
+        let existing = self.existing(old);
+        let translated = self.naming.translate(old);
         let is_personal =
             existing.is_some() || (!self.naming.prefix.is_empty() && old.starts_with(&self.naming.prefix));
         let shared = match self.shared.map(&translated).filter(|_| !is_personal).transpose() {

@@ -36,7 +36,8 @@ impl Source for StableNames {
             .collect();
         // Recorded names go first.
         mailboxes.sort_by_cached_key(|found| self.state.imported_name(&found.location).is_none());
-        let (mut taken, mut renames) = (BTreeSet::new(), BTreeMap::new());
+        let mut taken = BTreeSet::new();
+        let mut renames = BTreeMap::new();
         for found in mailboxes {
             let recorded = self.state.imported_name(&found.location);
             let others = numbered(found.name.as_str()).map_while(|name| MailboxName::parse(&name).ok());

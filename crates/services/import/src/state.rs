@@ -107,10 +107,8 @@ impl Seen {
 
     /// Returns an error if the UIDVALIDITY has changed.
     pub(crate) fn renumbered(&self, numbers: &SourceCounters) -> Option<ImportError> {
-        let (from, to) = (
-            self.uid_validity,
-            numbers.uid_validity.map_or(0, UidValidity::get),
-        );
+        let from = self.uid_validity;
+        let to = numbers.uid_validity.map_or(0, UidValidity::get);
         (from != to).then_some(ImportError::Renumbered { from, to })
     }
 }
@@ -174,7 +172,8 @@ impl State {
                 remedy: "if both are the same person's, delete this state file and run again",
             });
         }
-        let (state, id) = (Self::open_for(path, owner, mode)?, account.id.to_string());
+        let state = Self::open_for(path, owner, mode)?;
+        let id = account.id.to_string();
         if earlier.account.as_ref() != Some(&id) {
             state.0.lock().add(&Line::Account(id))?;
         }
@@ -297,7 +296,8 @@ impl State {
     }
 
     pub(crate) fn set_imported_name(&self, location: &[u8], name: &MailboxName) -> Result<(), ImportError> {
-        let (mut lines, key) = (self.0.lock(), digest(location));
+        let mut lines = self.0.lock();
+        let key = digest(location);
         if lines.imported_names.insert(key, name.to_string()).as_deref() == Some(name.as_str()) {
             Ok(())
         } else {
@@ -336,7 +336,8 @@ impl State {
         name: &MailboxName,
         validity: Option<UidValidity>,
     ) -> Result<UidSet, ImportError> {
-        let (mut lines, validity) = (self.0.lock(), validity.map_or(0, UidValidity::get));
+        let mut lines = self.0.lock();
+        let validity = validity.map_or(0, UidValidity::get);
         if lines.sent_validity.get(name.as_str()) != Some(&validity) {
             lines.set_sent_validity(name.to_string(), validity);
             lines.add(&Line::SentValidity(name.to_string(), validity))?;

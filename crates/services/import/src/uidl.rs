@@ -39,7 +39,8 @@ impl UidlForm {
     /// Returns the UIDL of a message.
     #[must_use]
     pub fn of(self, validity: UidValidity, uid: Uid) -> Option<Uidl> {
-        let (validity, uid) = (validity.get(), uid.get());
+        let validity = validity.get();
+        let uid = uid.get();
         Uidl::parse(&match self {
             Self::Dovecot => format!("{uid:08x}{validity:08x}"),
             Self::Uw => format!("{validity:08x}{uid:08x}"),

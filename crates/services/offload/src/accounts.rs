@@ -93,7 +93,8 @@ impl Offloader {
         steps: &mut Steps,
         tally: &Tally,
     ) -> Result<bool, OffloadError> {
-        let (mut outcome, mut is_complete) = (Ok(()), steps.deletes);
+        let mut outcome = Ok(());
+        let mut is_complete = steps.deletes;
         if steps.deletes {
             let deleted = self
                 .clean_up(owner)
@@ -111,7 +112,8 @@ impl Offloader {
         let rules = self.rules();
         for source in self.query(owner, move |rows| rules.plan(rows)).await? {
             self.check_claim().await?;
-            let (bytes, replaced) = (source.local_bytes(), source.replaced());
+            let bytes = source.local_bytes();
+            let replaced = source.replaced();
             if matches!(source, Source::Local(..)) {
                 if !matches!(steps.offloads, Some(Err(_)))
                     && let Err(error) = self.save_first(owner.0).await

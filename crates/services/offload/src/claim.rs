@@ -154,7 +154,8 @@ impl Offloader {
                 "a copy of this cluster may use the backup and the bucket".to_owned(),
             ));
         }
-        let (found, claim) = (self.read_claim().await?, self.known_claim());
+        let found = self.read_claim().await?;
+        let claim = self.known_claim();
         let oldest = self
             .store
             .steady_now()

@@ -86,7 +86,9 @@ impl Rules {
 
     /// Divides bodies among packs. A rest that is too small waits for more.
     pub fn portions(self, candidates: Vec<(BlobId, u32)>) -> Vec<Vec<(BlobId, u32)>> {
-        let (mut portions, mut open, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut portions = Vec::new();
+        let mut open = Vec::new();
+        let mut bytes = 0;
         for (blob, size) in candidates {
             open.push((blob, size));
             bytes += u64::from(size);
@@ -106,7 +108,8 @@ impl Rules {
                 && pack.kept.len() as u64 * MERGE_COUNT < PACK_BODIES_MAX as u64
         };
         let merges = packs.iter().filter(|(pack, _)| is_small(pack)).count() as u64 >= MERGE_COUNT;
-        let (mut groups, mut filled) = (Vec::<Vec<OldPack>>::new(), (0, 0));
+        let mut groups = Vec::<Vec<OldPack>>::new();
+        let mut filled = (0, 0);
         for (pack, since) in packs {
             let bytes = pack.contents.frame_bytes();
             let has_dead = pack.kept.len() < pack.contents.bodies.len();
@@ -134,7 +137,8 @@ pub(crate) fn live_packs(
     rows: &dyn ReadRows,
     is_chosen: &dyn Fn(PackId) -> bool,
 ) -> Result<Vec<(OldPack, Timestamp)>, TableError> {
-    let (mut packs, mut referenced) = (read::packs(rows)?, BTreeMap::new());
+    let mut packs = read::packs(rows)?;
+    let mut referenced = BTreeMap::new();
     packs.retain(|pack| is_chosen(pack.id));
     if !packs.is_empty() {
         read::live_blobs(rows, &mut |blob| referenced.extend([(BodyName::of(blob), blob)]))?;

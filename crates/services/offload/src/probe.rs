@@ -17,10 +17,8 @@ const PROBE_TIME: Duration = Duration::from_secs(15);
 /// The first step that fails.
 pub async fn probe(bucket: &dyn Bucket, claim: &BucketClaim, number: u64) -> Result<(), OffloadError> {
     let steps = async {
-        let (name, content) = (
-            ObjectName::Probe(number),
-            Bytes::copy_from_slice(&number.to_be_bytes()),
-        );
+        let name = ObjectName::Probe(number);
+        let content = Bytes::copy_from_slice(&number.to_be_bytes());
         bucket.put(name, content.clone()).await?;
         let read = bucket.get(name, 0..content.len() as u64).await;
         bucket.delete(name).await?;

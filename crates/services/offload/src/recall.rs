@@ -26,7 +26,8 @@ impl Offloader {
             }
         }
         // A pack that cannot be read is repaired, and its successor recalled in the next round.
-        let (mut tried, mut outcome) = (BTreeSet::new(), Ok(()));
+        let mut tried = BTreeSet::new();
+        let mut outcome = Ok(());
         for may_repair in [true, false] {
             let mut packs = self.query(owner, |rows| live_packs(rows, &|_| true)).await?;
             packs.retain(|(pack, _)| tried.insert(pack.id));
@@ -51,7 +52,9 @@ impl Offloader {
     }
 
     async fn recall_in_time(&self, owner: Owner, pack: OldPack, tally: &Tally) -> Result<(), OffloadError> {
-        let (id, bodies, bytes) = (pack.id, pack.kept.len() as u64, pack.contents.frame_bytes());
+        let id = pack.id;
+        let bodies = pack.kept.len() as u64;
+        let bytes = pack.contents.frame_bytes();
         // At its reserve, a replica would refuse new mail.
         if let Some(node) = self.short_replica(owner.0).await? {
             return Err(OffloadError::NoRoom(node));

@@ -28,10 +28,13 @@ impl Offloader {
         packs: Vec<OldPack>,
         tally: &Tally,
     ) -> Result<(), OffloadError> {
-        let (mut pack, mut replaces, mut outcome) = (self.new_pack(owner).await?, Vec::new(), Ok(()));
+        let mut pack = self.new_pack(owner).await?;
+        let mut replaces = Vec::new();
+        let mut outcome = Ok(());
         for old in packs {
             let (id, lacking);
-            (id, (pack, lacking)) = (old.id, self.add_kept(owner, pack, old).await?);
+            id = old.id;
+            (pack, lacking) = self.add_kept(owner, pack, old).await?;
             if lacking.is_empty() {
                 replaces.push(id);
                 continue;
@@ -67,13 +70,15 @@ impl Offloader {
         let frames = self.read_frames(owner, old.id, &old.contents).await?;
         // Unpacked twice, because all bodies together can be much larger than their object.
         let old = Arc::new(old);
-        let (first, first_frames) = (Arc::clone(&old), frames.clone());
+        let first = Arc::clone(&old);
+        let first_frames = frames.clone();
         let check = move || intact(&first, first_frames).map(|(blob, _)| blob).collect();
         let in_object: BTreeSet<BlobId> = self.store.content_pool().run(check).await?;
         let absent = old.kept.iter().filter(|blob| !in_object.contains(blob));
         let gathered = self.gather(owner, absent.copied().collect()).await;
         let add = move || {
-            let (mut unpacked, mut lacking) = (intact(&old, frames), BTreeSet::new());
+            let mut unpacked = intact(&old, frames);
+            let mut lacking = BTreeSet::new();
             for (blob, summary) in summaries {
                 let body = if in_object.contains(&blob) {
                     unpacked.find(|(found, _)| *found == blob).map(|(_, body)| body)
@@ -102,7 +107,8 @@ impl Offloader {
     /// Returns what this node, the backup or another replica has of some bodies, and what their object yields if each is requested
     /// alone.
     async fn gather(&self, owner: Owner, wanted: Vec<BlobId>) -> BTreeMap<BlobId, Bytes> {
-        let (mut bodies, mut blobs) = (BTreeMap::new(), Vec::new());
+        let mut bodies = BTreeMap::new();
+        let mut blobs = Vec::new();
         for blob in wanted {
             match self.read_local(owner, blob).await {
                 Some(body) => bodies.extend([(blob, body)]),

@@ -77,7 +77,8 @@ impl Offloader {
 
     /// Offloads and releases what it can, and returns the pause before the next attempt.
     async fn make_room(&self) -> Duration {
-        let (began, free_bytes) = (Instant::now(), self.store.content_store().space().free_bytes);
+        let began = Instant::now();
+        let free_bytes = self.store.content_store().space().free_bytes;
         let known_cause = self.stalled_by();
         if known_cause.is_none() {
             tracing::info!("the disk is close to its reserve; offloading old mail now");
@@ -175,7 +176,9 @@ impl Offloader {
 
     async fn release_in(&self, group: GroupId, grace: Duration) -> Result<u64, StoreError> {
         let since = self.store.steady_now().before(self.blob_grace + SWEPT_AFTER);
-        let (mut offloaded, mut after, mut released) = (BTreeSet::new(), None, 0);
+        let mut offloaded = BTreeSet::new();
+        let mut after = None;
+        let mut released = 0;
         loop {
             let accounts = self
                 .store
@@ -209,7 +212,8 @@ impl Offloader {
         mut offloaded: BTreeSet<BlobId>,
         grace: Duration,
     ) -> Result<u64, StoreError> {
-        let (mut after, mut released) = (None, 0);
+        let mut after = None;
+        let mut released = 0;
         loop {
             // Taken before the rows are read: they do not reference content stored after this time.
             let unused_since = self.store.steady_now().before(grace);

@@ -86,7 +86,8 @@ impl Offloader {
 
     /// Scans the groups whose day has come, and works on the accounts that are left.
     async fn run_due_groups(&self) {
-        let (led, now) = (self.led_groups(), self.store.steady_now());
+        let led = self.led_groups();
+        let now = self.store.steady_now();
         // As the scrub counts them, so that no day's share of the packs is skipped.
         let day = |time: Timestamp| u128::from(time.0) / self.options.times.run_pause.as_millis().max(1);
         self.state.lock().groups.retain(|group, _| led.contains(group));
@@ -104,7 +105,9 @@ impl Offloader {
                 };
                 let mut state = self.state.lock();
                 let state = state.groups.entry(*group).or_default();
-                (state.scanned, state.due, state.retry_at) = (outcome.is_ok().then_some(now), due, now);
+                state.scanned = outcome.is_ok().then_some(now);
+                state.due = due;
+                state.retry_at = now;
                 state.failure = outcome.err().filter(|error| !is_deposed(error));
             }
         }
@@ -139,7 +142,8 @@ impl Offloader {
     }
 
     pub(crate) fn record_run(&self, group: GroupId, due: Vec<AccountId>, outcome: &Result<(), OffloadError>) {
-        let (mut state, now) = (self.state.lock(), self.store.steady_now());
+        let mut state = self.state.lock();
+        let now = self.store.steady_now();
         let failure = outcome.clone().err().filter(|error| !is_deposed(error));
         state.failures += u64::from(failure.is_some());
         let group = state.groups.entry(group).or_default();
@@ -152,6 +156,7 @@ impl Offloader {
         };
         // Without an account to repeat, only another scan ends the failure.
         group.scanned = group.scanned.filter(|_| failure.is_none() || !due.is_empty());
-        (group.due, group.failure) = (due, failure);
+        group.due = due;
+        group.failure = failure;
     }
 }

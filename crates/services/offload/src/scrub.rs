@@ -73,7 +73,8 @@ impl Offloader {
         is_chosen: impl Fn(PackId) -> bool + Send + 'static,
         tally: &Tally,
     ) -> Result<(), OffloadError> {
-        let (mut outcome, account) = (Ok(()), owner.1);
+        let mut outcome = Ok(());
+        let account = owner.1;
         let (chosen, all) = self
             .query(owner, move |rows| {
                 Ok((live_packs(rows, &is_chosen)?, read::packs(rows)?))
@@ -150,7 +151,8 @@ impl Offloader {
     }
 
     async fn read_damage(&self, group: GroupId) -> Result<(), StoreError> {
-        let (replication, mut damaged) = (self.store.replication(), Vec::new());
+        let replication = self.store.replication();
+        let mut damaged = Vec::new();
         let has_damage = |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.is_damaged));
         replication.read_barrier(group).await?;
         for account in replication.accounts_where(group, None, has_damage).await? {

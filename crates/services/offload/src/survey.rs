@@ -64,7 +64,8 @@ impl Offloader {
     /// Returns the figures.
     #[must_use]
     pub fn stats(&self) -> OffloadStats {
-        let (led, state) = (self.led_groups(), self.state.lock());
+        let led = self.led_groups();
+        let state = self.state.lock();
         let known: Vec<_> = led.iter().filter_map(|group| state.groups.get(group)).collect();
         let mut damaged = state.damaged.iter();
         let damaged = damaged.find(|(account, _)| led.contains(&self.store.group_of(*account)));
@@ -92,7 +93,9 @@ impl Offloader {
 
     /// Scans all accounts of a group, as its leader, and records its figures.
     pub(crate) async fn survey(&self, task: OffloadTask, group: GroupId) -> Result<Survey, StoreError> {
-        let (replication, mut survey, mut after) = (self.store.replication(), Survey::default(), None);
+        let replication = self.store.replication();
+        let mut survey = Survey::default();
+        let mut after = None;
         loop {
             replication.read_barrier(group).await?;
             let accounts = replication.accounts(group, after, PAGE_ACCOUNTS).await?;
@@ -124,10 +127,12 @@ impl Offloader {
         task: OffloadTask,
         owner: Owner,
     ) -> Result<(Figures, bool), StoreError> {
-        let (rules, is_suspect) = (self.rules(), self.scrub_choice(owner.1));
+        let rules = self.rules();
+        let is_suspect = self.scrub_choice(owner.1);
         let now = self.store.steady_now();
         let survey = move |rows: &dyn ReadRows| -> Result<_, TableError> {
-            let (packs, plan) = (read::packs(rows)?, rules.plan(rows)?);
+            let packs = read::packs(rows)?;
+            let plan = rules.plan(rows)?;
             let mut figures = Figures {
                 bytes: 0,
                 backlog_bytes: plan.iter().map(Source::local_bytes).sum(),
@@ -165,7 +170,8 @@ impl Offloader {
 
     /// Returns the test for the packs of an account that a daily run verifies.
     pub(crate) fn scrub_choice(&self, account: AccountId) -> impl Fn(PackId) -> bool + Send + use<> {
-        let (now, times) = (self.store.steady_now(), self.options.times);
+        let now = self.store.steady_now();
+        let times = self.options.times;
         let damaged: BTreeSet<_> = self.damaged_packs(account).collect();
         move |id| damaged.contains(&id) || scrub::is_due(id, now, times)
     }

@@ -52,7 +52,8 @@ impl Offloader {
     }
 
     async fn work(&self, task: OffloadTask, groups: &[GroupId], tally: &Tally) -> Result<(), OffloadError> {
-        let (mut outcome, mut surveys) = (Ok(()), Vec::new());
+        let mut outcome = Ok(());
+        let mut surveys = Vec::new();
         if matches!(task, OffloadTask::Resume | OffloadTask::TakeOver) {
             let claimed = self
                 .take_over()

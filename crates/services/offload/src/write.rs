@@ -68,7 +68,8 @@ impl Offloader {
     ) -> Result<u64, OffloadError> {
         let unsaved = self.secure(owner, &blobs).await?;
         blobs.retain(|blob| !unsaved.contains(blob));
-        let (is_short, mut count) = (self.short_replica(owner.0).await?.is_some(), 0);
+        let is_short = self.short_replica(owner.0).await?.is_some();
+        let mut count = 0;
         // A replica that is short of space needs the room more than users need the disk.
         let job = (!is_short).then_some(DiskJob::Offload);
         let pace = self.store.content_store().pacer().pace(job);
@@ -131,7 +132,8 @@ impl Offloader {
         pack: NewPack,
         origin: Origin,
     ) -> Result<(), OffloadError> {
-        let (id, (group, account)) = (pack.id, owner);
+        let id = pack.id;
+        let (group, account) = owner;
         let contents = PackContents {
             key: pack.key,
             summaries: BlobId::of(&pack.summaries),

@@ -34,7 +34,8 @@ impl SearchService {
         Box::pin(async move {
             let mut groups = self.store.replication().groups();
             groups.retain(|id| group.is_none_or(|group| group == *id));
-            let (node, now) = (node.to_owned(), self.store.environment().now());
+            let node = node.to_owned();
+            let now = self.store.environment().now();
             let Some(indexes) = self.text_indexes() else {
                 let none = |group| TextIndexStatus {
                     node: node.clone(),

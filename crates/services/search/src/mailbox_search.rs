@@ -110,7 +110,8 @@ struct ScanResult {
 impl MailboxSearch<'_> {
     /// Searches the messages that were in the mailbox when the search began.
     pub(crate) async fn search(&self, program: SearchProgram) -> Result<SearchResult, StoreError> {
-        let (comparator, order) = (program.comparator, program.order);
+        let comparator = program.comparator;
+        let order = program.order;
         let is_by_relevancy = |criterion: &SortCriterion| criterion.key == SortKey::Relevancy;
         let with_relevancy = program.relevancy || order.iter().any(is_by_relevancy);
         let condition = (program.key, comparator);
@@ -209,7 +210,8 @@ impl MailboxSearch<'_> {
         (key, comparator): (SearchKey, Comparator),
         within: UidSet,
     ) -> Result<(Matcher, Mailbox, Vec<MessageState>), StoreError> {
-        let (mailbox, since) = (self.mailbox, self.since);
+        let mailbox = self.mailbox;
+        let since = self.since;
         let query = self
             .service
             .store
@@ -230,7 +232,9 @@ impl MailboxSearch<'_> {
     /// Gives the matcher the full-text index's response, if that pays off for this many candidates. Returns whether any
     /// message of the account is indexed.
     async fn consult_index(&self, matcher: &mut Matcher, messages: usize) -> bool {
-        let (queries, group, account) = (matcher.queries().to_vec(), self.group, self.account);
+        let queries = matcher.queries().to_vec();
+        let group = self.group;
+        let account = self.account;
         let Some(indexes) = self.service.text_indexes().filter(|_| !queries.is_empty()) else {
             return false;
         };
@@ -276,7 +280,8 @@ impl MailboxSearch<'_> {
         with_relevancy: bool,
         waits: &JointWait,
     ) -> Result<Vec<FoundMessage>, StoreError> {
-        let (matcher, budget) = (Arc::clone(matcher), self.budget.clone());
+        let matcher = Arc::clone(matcher);
+        let budget = self.budget.clone();
         let kind = if matcher.reads_bodies() {
             ScanKind::Bodies
         } else {

@@ -55,7 +55,8 @@ struct CompileContext<'a> {
 impl CompileContext<'_> {
     /// Compiles a substring search, and adds the index query that `ask` builds for it.
     fn sought(&mut self, text: &str, ask: fn(&[u8]) -> IndexQuery) -> TextCondition {
-        let (needle, query) = (Needle::compared_by(self.casemap, text), self.queries.len());
+        let needle = Needle::compared_by(self.casemap, text);
+        let query = self.queries.len();
         self.queries.push(ask(&needle.indexed()));
         TextCondition {
             needle,
@@ -224,7 +225,8 @@ impl Key {
                 Self::And(keys)
             }
             SearchKey::Or(keys) => {
-                let (one, other) = (below(&keys.0), below(&keys.1));
+                let one = below(&keys.0);
+                let other = below(&keys.1);
                 Self::Or(Box::new(if one.cost() <= other.cost() {
                     (one, other)
                 } else {
@@ -340,10 +342,12 @@ impl Key {
                 scan_for_words(candidate, scope, text, Extent::Whole)
             }
             Self::And(keys) => {
-                let (mut sum, mut count) = (0_u32, 0_u32);
+                let mut sum = 0_u32;
+                let mut count = 0_u32;
                 for key in keys {
                     if let Some(relevancy) = key.relevancy(candidate, hint)? {
-                        (sum, count) = (sum + u32::from(relevancy), count + 1);
+                        sum += u32::from(relevancy);
+                        count += 1;
                     }
                 }
                 Ok(sum

@@ -170,7 +170,8 @@ impl MessageKeys for SortKeyTable {
     }
 
     fn push_message(&mut self, record: &MessageRecord, content: &mut Content<'_>) -> Result<(), StoreError> {
-        let (arrival, casemap) = (record.internal_date.seconds, self.form.casemap);
+        let arrival = record.internal_date.seconds;
+        let casemap = self.form.casemap;
         let has_texts = self.form.keys.iter().any(|key| *key != SortKey::Date);
         let folded = match casemap {
             Casemap::Ascii if has_texts => {

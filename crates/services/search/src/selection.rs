@@ -82,7 +82,8 @@ impl SearchService {
                     .samples
                     .extend(samples.map(|(_, record)| (mailbox.name.clone(), *record)));
             }
-            let (mut oldest, mut selected) = (BTreeMap::new(), Vec::new());
+            let mut oldest = BTreeMap::new();
+            let mut selected = Vec::new();
             for (flags, MessageRecord { uid, blob, size, .. }) in messages {
                 // The next EXPUNGE would take a message with `\Deleted`, so it is neither kept nor gives its flags.
                 let original = (selection.is_duplicate && !flags.has(SystemFlag::Deleted))
@@ -151,7 +152,8 @@ impl SearchService {
     ) -> Result<Vec<Option<bool>>, StoreError> {
         let records = Vec::from_iter(messages.iter().map(|(_, record)| *record));
         let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
-        let (owner, selection) = ((self.store.group_of(account), account), selection.clone());
+        let owner = (self.store.group_of(account), account);
+        let selection = selection.clone();
         let judge = move |range: Range<usize>, content: &GroupContent| {
             let verdicts = records[range]
                 .iter()

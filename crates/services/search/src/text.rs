@@ -105,7 +105,8 @@ pub(crate) fn indexed_text(
     words.iter().for_each(|word| grams.word(word));
     grams.find_words(&header);
     let header = grams.take();
-    let (mut folded, mut reader) = (String::new(), WordReader::default());
+    let mut folded = String::new();
+    let mut reader = WordReader::default();
     let visited = visit_body(content, &mut |text| {
         match text {
             BodyText::PartHeader(block) => {

@@ -311,7 +311,8 @@ impl TextIndexes {
             if unknown.is_empty() {
                 return Ok(());
             }
-            let (mut change, mut grams) = (index.change()?, Grams::default());
+            let mut change = index.change()?;
+            let mut grams = Grams::default();
             for (account, messages) in unknown {
                 let reader = reader_of(account);
                 for blob in messages {
@@ -423,7 +424,8 @@ impl TextIndexes {
     }
 
     fn open_from_disk(&self, group: GroupId) -> Result<TextIndex, Error> {
-        let (location, version) = (self.index_directory(group), text_version());
+        let location = self.index_directory(group);
+        let version = text_version();
         let Some((disk, path)) = &self.encrypted else {
             return TextIndex::open(&location, &version);
         };

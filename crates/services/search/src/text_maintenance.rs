@@ -181,7 +181,8 @@ impl SearchService {
         is_spare: bool,
         stop: CancellationToken,
     ) {
-        let (store, group) = (self.store.clone(), batch.group);
+        let store = self.store.clone();
+        let group = batch.group;
         let add = move || {
             let reader_of = |account| PacedReader {
                 content: GroupContent::for_scan(&store, (batch.group, account)),
@@ -233,7 +234,8 @@ impl SearchService {
                     let Some(messages) = messages else {
                         continue;
                     };
-                    let (store, here) = (self.store.clone(), Arc::clone(indexes));
+                    let store = self.store.clone();
+                    let here = Arc::clone(indexes);
                     let complete = move || {
                         let is_here = |blob| store.content_store().has(group, blob);
                         here.complete((group, account), messages, is_here)
@@ -346,7 +348,8 @@ fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 
 /// Returns how many of an account's indexed messages it still has in this group; all if that is unknown. Blocks.
 fn count_live(store: &AccountStore, (group, account): (GroupId, AccountId), indexed: &[ContentKey]) -> usize {
-    let (mut blobs, mut listed) = (Vec::new(), Ok(()));
+    let mut blobs = Vec::new();
+    let mut listed = Ok(());
     let queried = store
         .replication()
         .query_rows_blocking(group, &Subject::Account(account), &mut |rows| {

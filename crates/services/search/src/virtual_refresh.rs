@@ -92,7 +92,8 @@ impl SearchService {
 
     /// Returns the matching messages of each source mailbox.
     async fn match_sources(&self, account: AccountId, plan: &RefreshPlan) -> Result<Vec<UidSet>, StoreError> {
-        let (began, budget) = (Instant::now(), self.new_budget());
+        let began = Instant::now();
+        let budget = self.new_budget();
         let too_many = || StoreError::limit("too many messages to match against a saved search");
         let now = i64::try_from(self.store.environment().now().seconds()).unwrap_or(i64::MAX);
         let mut matching = Vec::with_capacity(plan.source_changes.len());

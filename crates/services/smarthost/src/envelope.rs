@@ -60,7 +60,8 @@ impl Envelope {
         if offers.size_max().is_some_and(|most| message.size > most) {
             return Err(Refusal::local("5.3.4"));
         }
-        let (mail, has_smtputf8) = (message.mail, offers.has("SMTPUTF8"));
+        let mail = message.mail;
+        let has_smtputf8 = offers.has("SMTPUTF8");
         // RFC 6531 §3.2.
         if message.is_international && !has_smtputf8 {
             return Err(Refusal::local("5.6.7"));
@@ -106,7 +107,8 @@ impl Envelope {
 /// Returns a refusal if the message must be bounced instead: its deadline has passed, or the server lacks the extension and
 /// might deliver it late (RFC 2852 §4).
 fn by(offers: &EhloExtensions, deliver_by: DeliverBy, now: Timestamp) -> Result<Option<String>, Refusal> {
-    let (until, now) = (deliver_by.time.seconds(), now.seconds());
+    let until = deliver_by.time.seconds();
+    let now = now.seconds();
     // RFC 2852 §4: return mode requires a positive by-time.
     if deliver_by.returns && until <= now {
         return Err(Refusal::local("5.4.7"));

@@ -78,7 +78,8 @@ impl SmtpSession {
                 .split(' ')
                 .any(|offered| offered.eq_ignore_ascii_case(name))
         };
-        let (user, password) = (credentials.user.as_str(), credentials.password.expose());
+        let user = credentials.user.as_str();
+        let password = credentials.password.expose();
         let encoded = |bytes: &[u8]| STANDARD.encode(bytes);
         let plain = plain_message(user, password).filter(|_| offers("PLAIN"));
         let commands = match plain {

@@ -92,7 +92,8 @@ impl SmtpConnection {
         }
         self.is_in_message = true;
         let has_8bitmime = self.session.offers.has("8BITMIME");
-        let (mut dots, mut output) = (DotStuffer::new(), Vec::new());
+        let mut dots = DotStuffer::new();
+        let mut output = Vec::new();
         while let Some(bytes) = content.next().await {
             let bytes = bytes.map_err(SmarthostError::Content)?;
             if !has_8bitmime && !bytes.is_ascii() {

@@ -209,10 +209,8 @@ impl NodeAdmin for Node {
                 .filter(|_| reads_claim)
                 .map(Offloader::check_claim),
         );
-        let (space, known) = (
-            self.store.content_store().space(),
-            self.store.replication().known_topology(),
-        );
+        let space = self.store.content_store().space();
+        let known = self.store.replication().known_topology();
         Ok(BucketAccess {
             is_configured: self.offloader.is_some(),
             problem: claim.await.and_then(Result::err).map(|error| error.to_string()),

@@ -68,7 +68,8 @@ impl NodeTenants for Node {
         first: AccountId,
         limit: u32,
     ) -> Result<Vec<Member>, StoreError> {
-        let (subject, limit) = (Subject::Domain(name.id()), limit.min(MEMBERS_MAX) as usize);
+        let subject = Subject::Domain(name.id());
+        let limit = limit.min(MEMBERS_MAX) as usize;
         self.store
             .read_subject(subject, move |rows| Ok(read::domain_members(rows, first, limit)?))
             .await
@@ -81,7 +82,8 @@ impl NodeTenants for Node {
         after: Option<LinkKey>,
         limit: u32,
     ) -> Result<Vec<Link>, StoreError> {
-        let (subject, limit) = (Subject::Domain(name.id()), limit.min(MEMBERS_MAX) as usize);
+        let subject = Subject::Domain(name.id());
+        let limit = limit.min(MEMBERS_MAX) as usize;
         self.store
             .read_subject(subject, move |rows| {
                 Ok(read::domain_links(rows, kind, after, limit)?)

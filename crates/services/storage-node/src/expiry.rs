@@ -150,7 +150,8 @@ impl Node {
         cutoffs: &[(SpecialUse, Timestamp)],
         totals: &mut ExpiryTotals,
     ) -> Result<(), StoreError> {
-        let (subject, cutoffs) = (Subject::Account(account), cutoffs.to_vec());
+        let subject = Subject::Account(account);
+        let cutoffs = cutoffs.to_vec();
         // A slightly stale read is harmless: applying the entry determines what expires.
         let mailboxes = self
             .store

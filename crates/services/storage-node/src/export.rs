@@ -52,7 +52,8 @@ impl Node {
         let Some(mut offset) = content_offset else {
             return Ok(found.into_iter().map(|(_, exported)| exported).collect());
         };
-        let (group, mut remaining) = (self.store.group_of(account), EXPORT_BYTES_MAX);
+        let group = self.store.group_of(account);
+        let mut remaining = EXPORT_BYTES_MAX;
         let mut messages = Vec::new();
         for (blob, mut exported) in found {
             if remaining == 0 {

@@ -40,7 +40,8 @@ impl GroupSchedule {
 
     /// Returns the group whose turn has come, if any, and moves on to the next one.
     pub(crate) fn take_due(&mut self) -> Option<GroupId> {
-        let (now, groups) = (self.store.steady_now(), self.store.replication().groups());
+        let now = self.store.steady_now();
+        let groups = self.store.replication().groups();
         let interval = self.period.checked_div(u32::try_from(groups.len()).ok()?)?;
         // The upper bound applies after the period was shortened, or groups were added.
         self.due = self
@@ -59,7 +60,8 @@ impl GroupSchedule {
 
     /// Records that the turns taken so far are complete. If that fails, they are repeated after a restart.
     pub(crate) async fn save(&self) {
-        let (store, job) = (self.store.clone(), self.job);
+        let store = self.store.clone();
+        let job = self.job;
         let progress = [&self.next.0.to_le_bytes()[..], &self.due.0.to_le_bytes()].concat();
         let save = move || store.content_store().save_progress(job, &progress);
         if let Err(error) = self.store.content_pool().run(save).await {

@@ -42,8 +42,10 @@ impl Node {
     }
 
     async fn examine(&self, owner: Owner, blobs: &[BlobId]) -> Result<BTreeMap<BlobId, Finding>, StoreError> {
-        let (content, (group, account)) = (self.store.content_store(), owner);
-        let (mut findings, mut absent) = (BTreeMap::new(), Vec::new());
+        let content = self.store.content_store();
+        let (group, account) = owner;
+        let mut findings = BTreeMap::new();
+        let mut absent = Vec::new();
         for blob in blobs.iter().copied() {
             if content.is_on_no_replica(group, blob).await {
                 absent.push(blob);

@@ -114,7 +114,8 @@ impl Mail for Node {
         query: &AnnotationQuery,
     ) -> Result<Vec<Annotation>, StoreError> {
         self.store.authorise_annotations(caller, &query.scope).await?;
-        let (user, query) = (caller.actor, query.clone());
+        let user = caller.actor;
+        let query = query.clone();
         let read_rows = move |rows: &dyn ReadRows| tables::annotations(rows, user, &query);
         // There may be many, across all mailboxes.
         self.store.read_messages(caller.owner, u64::MAX, read_rows).await
@@ -126,10 +127,8 @@ impl Mail for Node {
         mailbox: Option<&MailboxName>,
     ) -> Result<AccountAccess, StoreError> {
         self.store.authorise(caller, Right::Session).await?;
-        let (user, mailbox) = (
-            self.store.visitor(caller.owner, caller.actor).await?,
-            mailbox.cloned(),
-        );
+        let user = self.store.visitor(caller.owner, caller.actor).await?;
+        let mailbox = mailbox.cloned();
         self.store
             .read_account(caller.owner, move |rows| {
                 tables::access(rows, &user, mailbox.as_ref())
@@ -412,7 +411,8 @@ impl Node {
         states: u64,
     ) -> Result<MailboxChanges, StoreError> {
         let changes = self.changes_of(caller.owner, mailbox, since, states).await?;
-        let (known, kind) = (&changes.mailbox, RefreshKind::of(mailbox, since));
+        let known = &changes.mailbox;
+        let kind = RefreshKind::of(mailbox, since);
         let changes = if known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
             self.changes_of(caller.owner, mailbox, since, u64::MAX).await?
         } else {

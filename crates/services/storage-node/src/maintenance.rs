@@ -166,7 +166,8 @@ impl Node {
     /// lead.
     pub async fn maintain(self, router: AccountRouter, stop: CancellationToken) {
         let _router_guard = self.store.install_router(router.clone());
-        let (delivery, due) = (&self.delivery, &self.queues_due);
+        let delivery = &self.delivery;
+        let due = &self.queues_due;
         let mut runner = self.runner();
         runner.spawn(ACCOUNT_SCAN, AccountScan::new(&self, &router));
         self.spawn_sweep(&mut runner);
@@ -264,7 +265,8 @@ impl Job for AccountScan {
         let mut failures = GroupFailures::default();
         let mut retries = std::mem::take(&mut self.failed);
         retries.retain(|group| !due.contains(group));
-        let (mut retries, mut failed) = (retries.into_iter(), Vec::new());
+        let mut retries = retries.into_iter();
+        let mut failed = Vec::new();
         // The retries end at the first failure, so that a lasting one does not make every run read every group.
         for group in retries.by_ref() {
             if let Err(error) = node.scan_accounts(router, &mut self.unsettled, group).await {

@@ -69,7 +69,8 @@ impl Membership {
     /// other.
     async fn reconcile_replicas(&self) -> Result<(), StartError> {
         let mut known = self.replicas.topology_cache().follow();
-        let (mut is_removed, mut is_failing) = (false, false);
+        let mut is_removed = false;
+        let mut is_failing = false;
         loop {
             let newest = known.borrow_and_update().clone();
             if let Some(topology) = &newest

@@ -92,7 +92,8 @@ impl Membership {
     }
 
     async fn check_group(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
-        let (router, left) = (&self.node.store.router()?, &topology.sites.reconciliation);
+        let router = &self.node.store.router()?;
+        let left = &topology.sites.reconciliation;
         if topology.was_kept(group) {
             self.discard_stranded(group, topology).await?;
         }

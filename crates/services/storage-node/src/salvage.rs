@@ -73,8 +73,10 @@ impl Node {
             .into_iter()
             .filter(|transfer| transfer.fallback.is_some());
         let filed = filed.filter_map(|transfer| {
-            let (message, mailbox) = (transfer.payload.messages.first()?, &transfer.payload.mailbox);
-            let (blob, size) = (message.blob, message.size);
+            let message = transfer.payload.messages.first()?;
+            let mailbox = &transfer.payload.mailbox;
+            let blob = message.blob;
+            let size = message.size;
             Some(QueuedMessage {
                 number: transfer.number.0,
                 created: Timestamp(transfer.number.0),
@@ -151,7 +153,8 @@ impl Node {
         account: AccountId,
         message: StoredBlob,
     ) -> Result<Vec<u8>, StoreError> {
-        let (store, group) = (self.store.clone(), self.store.group_of(account));
+        let store = self.store.clone();
+        let group = self.store.group_of(account);
         if !store.content_store().has(group, message.blob) {
             store.fetch_offloaded((group, account), message.blob).await?;
         }

@@ -140,7 +140,8 @@ impl SteadyClock {
                     is_doubted: true,
                 });
             }
-            (state.shown, state.at) = (target, now);
+            state.shown = target;
+            state.at = now;
         }
         state.common = (!others.is_empty()).then_some((common, now));
         let doubted = others
@@ -157,7 +158,8 @@ impl SteadyClock {
         let mut state = self.state.lock();
         let now = (self.uptime)();
         let shown = state.at(now, wall).max(reached);
-        (state.shown, state.at) = (shown, now);
+        state.shown = shown;
+        state.at = now;
         state.unproven_since = Some(reached);
         let is_doubted = distance(wall, reached) > GAP_MAX;
         if is_doubted {

@@ -212,7 +212,8 @@ impl Node {
         let named = replication
             .referenced_blobs(group, after, range_blobs(self.options.sweep_bytes))
             .await?;
-        let (store, range_end) = (self.store.clone(), named.range_end());
+        let store = self.store.clone();
+        let range_end = named.range_end();
         let reconcile = move || store.content_store().reconcile(group, &named, unused_since);
         let found = self.store.content_pool().run(reconcile).await??;
         report.removed += found.removed;

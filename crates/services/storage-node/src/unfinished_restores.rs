@@ -43,7 +43,8 @@ impl Node {
     }
 
     async fn report_candidates(&self, mut found: mpsc::Receiver<AccountQueue>) {
-        let (mut candidates, mut batch) = (BTreeSet::new(), Vec::new());
+        let mut candidates = BTreeSet::new();
+        let mut batch = Vec::new();
         loop {
             // Both branches are cancel-safe.
             tokio::select! {

@@ -93,7 +93,8 @@ impl HttpReceiver {
 #[async_trait]
 impl Receiver for HttpReceiver {
     async fn send(&self, notice: &Notice, now: Timestamp) -> Result<(), WebhookError> {
-        let (id, body) = (notice.id(), notice.to_json());
+        let id = notice.id();
+        let body = notice.to_json();
         let signature = self.secrets.lock().sign(&id, now.seconds(), &body);
         let request = Request::post("/")
             .header(CONTENT_TYPE, "application/json")

@@ -180,7 +180,8 @@ impl BlobStore {
 
     /// Returns the sealed segments worth compacting, the emptiest first.
     fn candidates(&self, percent: u64, replaced_upto: Option<SegmentId>) -> Vec<SegmentId> {
-        let (index, segments) = (self.shared.index.read(), self.shared.segments.lock());
+        let index = self.shared.index.read();
+        let segments = self.shared.segments.lock();
         let newest = segments.on_disk().next_back();
         let mut candidates: Vec<_> = segments
             .uses
@@ -212,7 +213,8 @@ impl BlobStore {
     /// Returns the next live blobs of the backlog. They stay in it, since a step copies only one record of each.
     fn next_live(&self, backlog: &mut Backlog) -> Result<Vec<Key>> {
         let bytes_max = STEP_BYTES.min(self.shared.options.segment_bytes / 2).max(1);
-        let (mut live, mut bytes) = (Vec::new(), 0);
+        let mut live = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_max
             && let Some(key) = backlog.keys.pop()
         {
@@ -231,7 +233,8 @@ impl BlobStore {
     /// Returns the keys of all blobs with a record in the segment, the last in the file first. Most may no longer exist.
     fn keys_in(&self, segment: SegmentId) -> Result<Vec<Key>> {
         let others = self.shared.index.read().totals.manifest_segments(segment);
-        let (mut named, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut named = Vec::new();
+        let mut seen = BTreeSet::new();
         for listed in [segment].into_iter().chain(others) {
             let headers = self
                 .shared
@@ -325,7 +328,8 @@ impl BlobStore {
         let Some(mut lines) = table.and_then(|table| ManifestEntry::decode_table(&table)) else {
             return Ok(None);
         };
-        let (mut moved, mut bytes) = (Vec::new(), 0);
+        let mut moved = Vec::new();
+        let mut bytes = 0;
         for (number, line) in lines
             .iter_mut()
             .enumerate()
@@ -367,7 +371,8 @@ impl BlobStore {
         let Some(bytes) = read_bytes(&*file, offset, line.line.stored_bytes as usize)? else {
             return Ok(None);
         };
-        let (compressed, crc) = (line.line.compressed, line.line.crc);
+        let compressed = line.line.compressed;
+        let crc = line.line.crc;
         let raw_len = u32::try_from(raw_len).unwrap_or(u32::MAX);
         Ok((crc32c::crc32c(&bytes) == crc).then_some(StoredChunk {
             bytes: bytes.into(),

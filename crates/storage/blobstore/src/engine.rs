@@ -112,7 +112,8 @@ impl Engine {
         self.write(&batch, mode)?;
         self.active.index.append(&batch.records);
         self.note_unconfirmed(changes, &outcomes, mode);
-        let (mut index, mut segments) = (self.index.write(), self.segments.lock());
+        let mut index = self.index.write();
+        let mut segments = self.segments.lock();
         for (effect, location) in batch.effects {
             effect.apply(&mut index, &mut segments, location);
         }
@@ -161,7 +162,8 @@ impl Engine {
     /// Truncates a write that ran out of space. Otherwise a shorter write at the same offset would leave some of its
     /// records in place, and recovery would accept them.
     fn truncate_partial_write(&mut self) -> Result<()> {
-        let (file, position) = (Arc::clone(&self.active.file), self.active.position);
+        let file = Arc::clone(&self.active.file);
+        let position = self.active.position;
         let cut = file.len().and_then(|len| file.set_len(len.min(position)));
         self.poison_on_error(cut)?;
         self.active.allocated = position;

@@ -247,7 +247,8 @@ impl ManifestEntry {
     pub(crate) fn decode_table(bytes: &[u8]) -> Option<Vec<Self>> {
         let mut reader = Reader::new(bytes);
         let lines = (0..bytes.len() / MANIFEST_ENTRY_BYTES).map(|_| {
-            let (segment, offset) = (SegmentId(reader.u64()?), reader.u64()?);
+            let segment = SegmentId(reader.u64()?);
+            let offset = reader.u64()?;
             Some(Self {
                 segment,
                 offset,

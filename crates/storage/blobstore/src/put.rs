@@ -112,7 +112,8 @@ impl Shared {
                 bytes_max: bytes_max as u64,
             });
         }
-        let (version, content) = (summary.version, summary.bytes.clone());
+        let version = summary.version;
+        let content = summary.bytes.clone();
         Ok(Change::Summary {
             key,
             version,

@@ -70,7 +70,8 @@ impl std::fmt::Debug for State {
 
 impl Queue {
     pub(crate) fn new(changes_max: usize, bytes_max: usize) -> Self {
-        let (filled, drained) = (Condvar::new(), Condvar::new());
+        let filled = Condvar::new();
+        let drained = Condvar::new();
         Self {
             state: Mutex::default(),
             filled,

@@ -144,7 +144,8 @@ impl Engine {
         {
             // The missing segment may return, so its name is not used again.
             let next = creation.create(SegmentId(last.0 + 1), 0)?.id;
-            let (len, header) = (SEGMENT_HEADER_BYTES, Some(HeaderScan::Valid { salt }));
+            let len = SEGMENT_HEADER_BYTES;
+            let header = Some(HeaderScan::Valid { salt });
             candidates.insert(next, SegmentFile { len, header });
         }
         let indexed = files.remove_stale(&names, |segment| candidates.contains_key(segment))?;
@@ -364,7 +365,8 @@ fn remove_unfinished(
     let Some((segment, newest)) = candidates.last_key_value() else {
         return Ok(());
     };
-    let (segment, path) = (*segment, segment_path(dir, *segment)?);
+    let segment = *segment;
+    let path = segment_path(dir, segment)?;
     if newest.header != Some(HeaderScan::Invalid) || !is_blank(&*disk.open(&path)?, newest.len)? {
         return Ok(());
     }

@@ -99,7 +99,8 @@ impl<'f> Scanner<'f> {
     /// Finds every record from an offset on. With `verify`, also reads and checks the contents.
     pub(crate) fn scan(mut self, from: u64, verify: bool) -> Result<ScanResult> {
         let mut found = ScanResult::default();
-        let (mut at, mut garbage_start) = (from, None);
+        let mut at = from;
+        let mut garbage_start = None;
         while at + RECORD_HEADER_BYTES as u64 <= self.len {
             let bytes = self.header_bytes(at)?;
             let address = RecordAddress {

@@ -115,7 +115,8 @@ impl Scrub {
     }
 
     fn open(&self, key: Key, blob: Blob) -> Result<Reading> {
-        let (whole, summary) = (0..u64::MAX, blob.summary);
+        let whole = 0..u64::MAX;
+        let summary = blob.summary;
         let reader = match BlobReader::open_entry(&self.shared, key, blob, &whole)? {
             Some(reader) => reader,
             None => BlobReader::open(&self.shared, key, whole)?,

@@ -155,7 +155,8 @@ impl SegmentIndex {
     fn head(&self, salt: u64) -> [u8; HEAD_BYTES] {
         let mut head = [0; HEAD_BYTES];
         let crc = checksum(salt, self.segment, (self.end, &self.records.0));
-        let (segment, end) = (self.segment.0.to_le_bytes(), self.end.to_le_bytes());
+        let segment = self.segment.0.to_le_bytes();
+        let end = self.end.to_le_bytes();
         let fields = MAGIC.iter().chain(&crc).chain(&segment).chain(&end);
         head.iter_mut()
             .zip(fields)
@@ -166,8 +167,10 @@ impl SegmentIndex {
     /// Decodes an index and its records; `None` if it is corrupt or belongs to another segment.
     fn decode(bytes: &[u8], salt: u64, segment: SegmentId) -> Option<(Self, Vec<Record>)> {
         let mut reader = Reader::new(bytes);
-        let (magic, crc) = (reader.array()?, reader.array()?);
-        let (named, end) = (SegmentId(reader.u64()?), reader.u64()?);
+        let magic = reader.array()?;
+        let crc = reader.array()?;
+        let named = SegmentId(reader.u64()?);
+        let end = reader.u64()?;
         let records = bytes.get(HEAD_BYTES..)?;
         if (magic, named) != (MAGIC, segment) || crc != checksum(salt, segment, (end, records)) {
             return None;

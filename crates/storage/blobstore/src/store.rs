@@ -285,7 +285,8 @@ impl BlobStore {
     /// Returns total and live disk usage.
     #[must_use]
     pub fn usage(&self) -> StoreUsage {
-        let (index, segments) = (self.shared.index.read(), self.shared.segments.lock());
+        let index = self.shared.index.read();
+        let segments = self.shared.segments.lock();
         let mut usage = StoreUsage::default();
         for (segment, used) in &segments.uses {
             usage.segments += 1;

@@ -54,7 +54,8 @@ impl BlobStore {
         live: &dyn Fn(&BlobId) -> bool,
         older_than: UnixSeconds,
     ) -> Result<SweepReport> {
-        let (mut report, mut after) = (SweepReport::default(), None);
+        let mut report = SweepReport::default();
+        let mut after = None;
         loop {
             let page = self.sweep_page(group, after, live, older_than)?;
             report.removed += page.report.removed;

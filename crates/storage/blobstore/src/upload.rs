@@ -151,7 +151,8 @@ impl Upload {
         if self.streaming {
             return Err(Error::QueueFull);
         }
-        let (key, put) = ((self.group, self.id()), self.last_change(now)?);
+        let key = (self.group, self.id());
+        let put = self.last_change(now)?;
         let shared = &self.store.shared;
         shared.try_submit_all(shared.put_jobs(key, put, summary, done)?)
     }
@@ -182,7 +183,8 @@ impl Upload {
     }
 
     fn add(&mut self, piece: Piece) -> Result<()> {
-        let (options, len) = (&self.store.shared.options, self.len + piece.raw().len() as u64);
+        let options = &self.store.shared.options;
+        let len = self.len + piece.raw().len() as u64;
         if len > options.blob_bytes_max {
             return Err(Error::TooLarge {
                 bytes_max: options.blob_bytes_max,
@@ -261,10 +263,8 @@ impl Upload {
 
 impl Drop for Upload {
     fn drop(&mut self) {
-        let (lines, in_flight) = (
-            std::mem::take(&mut self.written),
-            std::mem::take(&mut self.in_flight),
-        );
+        let lines = std::mem::take(&mut self.written);
+        let in_flight = std::mem::take(&mut self.in_flight);
         discard(&self.store.shared, lines, in_flight);
     }
 }

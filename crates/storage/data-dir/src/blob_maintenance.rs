@@ -69,7 +69,8 @@ pub fn compact_blobs(
                     last => break last,
                 }
             };
-            let (indexed, pace) = (blobs.clone(), pacer.pace(DiskJob::Compaction));
+            let indexed = blobs.clone();
+            let pace = pacer.pace(DiskJob::Compaction);
             let indexed = tokio::task::spawn_blocking(move || pace.step(|| indexed.index_step())).await;
             let indexed = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")?;
             health.record(
@@ -197,7 +198,8 @@ pub async fn scrub_blobs(
             (pace.interval.saturating_sub(elapsed).max(SCRUB_DELAY), None)
         }
     };
-    let (mut scrub, started) = (blobs.scrub(position), Instant::now());
+    let mut scrub = blobs.scrub(position);
+    let started = Instant::now();
     let mut saved_at = started;
     loop {
         let disk = pacer.pace(DiskJob::Scrub);

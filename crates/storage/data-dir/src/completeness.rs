@@ -46,7 +46,8 @@ pub fn missing_parts(data: &Path) -> Vec<MissingPart> {
         let mut entries = entries.into_iter().flatten().flatten();
         is_unreadable || entries.any(|entry| entry.file_name().to_string_lossy().contains(part_of_name))
     };
-    let (has_log, has_blobs) = (has("log", ".wal"), has("blobs", ".blobs"));
+    let has_log = has("log", ".wal");
+    let has_blobs = has("blobs", ".blobs");
     let has_replicas = has("snapshots", "replica-") || has("placement", "current");
     let rules = [
         (MissingPart::Id, has_replicas, data.join("disk").exists()),

@@ -239,10 +239,8 @@ impl DiskFile for OverlayFile {
 
     fn set_len(&self, len: u64) -> Result<()> {
         let mut content = self.content.lock();
-        let (last, within) = (
-            len / PAGE_BYTES as u64,
-            usize::try_from(len % PAGE_BYTES as u64).unwrap_or(0),
-        );
+        let last = len / PAGE_BYTES as u64;
+        let within = usize::try_from(len % PAGE_BYTES as u64).unwrap_or(0);
         content.pages.retain(|number, _| *number <= last);
         if let Some(cut) = content
             .pages

@@ -59,7 +59,8 @@ impl BodyHeader {
     /// Encodes the header.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let (key, size) = (self.key.to_le_bytes(), self.size.to_le_bytes());
+        let key = self.key.to_le_bytes();
+        let size = self.size.to_le_bytes();
         [&BODY_MAGIC[..], &self.owner, &key, &size, &self.salt].concat()
     }
 

@@ -237,7 +237,8 @@ impl Ring {
     fn write(&self, disk: &dyn Disk) -> Result<()> {
         let root = DiskPath::root();
         for name in FILES {
-            let (path, draft) = (root.join(name)?, root.join(&format!("{name}.new"))?);
+            let path = root.join(name)?;
+            let draft = root.join(&format!("{name}.new"))?;
             match disk.remove(&draft) {
                 Ok(()) | Err(disk::Error::NotFound { .. }) => {}
                 Err(error) => return Err(error.into()),

@@ -64,7 +64,8 @@ impl BackingFile {
         let Some((_, pages)) = &self.sealed else {
             return Ok(());
         };
-        let (mut at, mut buffer) = (part.start, Vec::new());
+        let mut at = part.start;
+        let mut buffer = Vec::new();
         while at < part.end {
             let len = usize::try_from((part.end - at).min(PIECE_BYTES)).unwrap_or(usize::MAX);
             buffer.resize(len, 0);

@@ -50,7 +50,9 @@ impl Pages {
 
     /// Fills `bytes` with the plaintext at `offset`.
     pub(crate) fn read(&self, file: &dyn DiskFile, bytes: &mut [u8], offset: u64) -> Result<ReadOutcome> {
-        let (mut found, mut at, mut rest) = (ReadOutcome::Intact, offset, bytes);
+        let mut found = ReadOutcome::Intact;
+        let mut at = offset;
+        let mut rest = bytes;
         while !rest.is_empty() {
             let len = rest.len().min(PIECE_BYTES - within_page(at));
             let (piece, behind) = rest.split_at_mut(len);
@@ -66,9 +68,11 @@ impl Pages {
     }
 
     fn read_piece(&self, file: &dyn DiskFile, piece: &mut [u8], offset: u64) -> Result<ReadOutcome> {
-        let (first, mut within) = (offset / PAGE_BYTES as u64, within_page(offset));
+        let first = offset / PAGE_BYTES as u64;
+        let mut within = within_page(offset);
         let count = (within + piece.len()).div_ceil(PAGE_BYTES);
-        let (disk_offset, mut slots) = (page_offset(first), vec![0; count * SLOT_BYTES]);
+        let disk_offset = page_offset(first);
+        let mut slots = vec![0; count * SLOT_BYTES];
         match file.read_exact_at(&mut slots, disk_offset) {
             // The last page is shorter if the file ends within it.
             Err(disk::Error::PastEnd { .. }) => {
@@ -81,7 +85,8 @@ impl Pages {
             }
             read => read?,
         }
-        let (mut found, mut rest) = (ReadOutcome::Intact, piece);
+        let mut found = ReadOutcome::Intact;
+        let mut rest = piece;
         for (number, slot) in (first..).zip(slots.chunks_mut(SLOT_BYTES)) {
             let page = self.open(number, slot).unwrap_or_else(|| {
                 found = ReadOutcome::Unreadable;
@@ -90,14 +95,16 @@ impl Pages {
             let wanted = page.get(within..).unwrap_or_default();
             let (part, behind) = rest.split_at_mut(wanted.len().min(rest.len()));
             part.copy_from_slice(wanted.get(..part.len()).unwrap_or_default());
-            (rest, within) = (behind, 0);
+            rest = behind;
+            within = 0;
         }
         Ok(found)
     }
 
     /// Writes `bytes` at `offset`, preserving the rest of the affected pages.
     pub(crate) fn write(&self, file: &dyn DiskFile, bytes: &[u8], offset: u64) -> Result<()> {
-        let (len, end) = (plaintext_len(file.len()?), offset + bytes.len() as u64);
+        let len = plaintext_len(file.len()?);
+        let end = offset + bytes.len() as u64;
         let start = offset - within_page(offset) as u64;
         let stop = end.next_multiple_of(PAGE_BYTES as u64).min(len).max(end);
         let mut pages = vec![0; usize::try_from(stop - start).unwrap_or(usize::MAX)];
@@ -128,7 +135,8 @@ impl Pages {
             let (kept, cut) = page.split_at(within);
             // Truncated data must not reappear when the file is extended.
             if cut.iter().any(|byte| *byte != 0) {
-                let (number, mut slot) = (start / PAGE_BYTES as u64, Vec::with_capacity(SLOT_BYTES));
+                let number = start / PAGE_BYTES as u64;
+                let mut slot = Vec::with_capacity(SLOT_BYTES);
                 self.seal(number, kept, &mut slot);
                 file.write_all_at(&slot, page_offset(number))?;
             }

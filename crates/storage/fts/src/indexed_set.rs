@@ -71,7 +71,8 @@ impl IndexedSet {
             bucket_starts.resize(indexed.bucket(*message) + 1, narrow(position));
         }
         bucket_starts.resize((1 << bits) + 1, narrow(messages.len()));
-        (indexed.messages, indexed.bucket_starts) = (messages, bucket_starts);
+        indexed.messages = messages;
+        indexed.bucket_starts = bucket_starts;
         indexed
     }
 
@@ -121,8 +122,10 @@ fn list(
         return Ok((Vec::new(), Vec::new()));
     };
     let columns = segment.fast_fields();
-    let (high, low) = (columns.u64(CONTENT_HIGH)?, columns.u64(CONTENT_LOW)?);
-    let (mut documents, mut keys) = (Vec::new(), Vec::new());
+    let high = columns.u64(CONTENT_HIGH)?;
+    let low = columns.u64(CONTENT_LOW)?;
+    let mut documents = Vec::new();
+    let mut keys = Vec::new();
     while list.doc() != TERMINATED {
         let document = list.doc();
         if !segment.is_deleted(document)

@@ -366,7 +366,8 @@ impl Lists<'_> {
     /// Intersects the account's documents with a posting list and returns ascending positions. The cost is proportional
     /// to the shorter list.
     fn among(&self, mut list: SegmentPostings) -> Vec<usize> {
-        let (mut found, mut position) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut position = 0;
         while let Some((document, behind)) = self.documents.get(position..).and_then(<[DocId]>::split_first) {
             if has(&mut list, *document) {
                 found.push(position);

@@ -170,7 +170,8 @@ impl Batch {
 
     fn change(&mut self, key: Bytes, value: Option<Bytes>) {
         let value_bytes = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
-        let (key_bytes, added) = (key.len(), value_bytes(&value));
+        let key_bytes = key.len();
+        let added = value_bytes(&value);
         self.bytes += key_bytes + added;
         if let Some(replaced) = self.changes.insert(key, value) {
             self.bytes -= key_bytes + value_bytes(&replaced);

@@ -222,7 +222,8 @@ impl Signal {
     fn urgent_work(&self) {
         let mut state = self.state.lock();
         if !state.is_urgent {
-            (state.has_work, state.is_urgent) = (true, true);
+            state.has_work = true;
+            state.is_urgent = true;
             self.changed.notify_one();
         }
     }
@@ -239,7 +240,8 @@ impl Signal {
             .wait_while(&mut state, |state| !state.has_work && !state.is_stopped);
         let keeps_waiting = |state: &mut SignalState| !state.is_stopped && !state.is_urgent;
         self.changed.wait_while_for(&mut state, keeps_waiting, interval);
-        (state.has_work, state.is_urgent) = (false, false);
+        state.has_work = false;
+        state.is_urgent = false;
         !state.is_stopped
     }
 }

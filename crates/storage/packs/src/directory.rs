@@ -87,10 +87,8 @@ impl ObjectStore for Directory {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (pages, bulkhead) = (
-            self.files.list(prefix).ready_chunks(PAGE_ENTRIES),
-            self.bulkhead.clone(),
-        );
+        let pages = self.files.list(prefix).ready_chunks(PAGE_ENTRIES);
+        let bulkhead = self.bulkhead.clone();
         let pages = stream::try_unfold((pages, bulkhead), |(pages, bulkhead)| async move {
             let (page, pages) = bulkhead.run(pages.into_future()).await?;
             Ok::<_, Error>(page.map(|page| (stream::iter(page), (pages, bulkhead))))

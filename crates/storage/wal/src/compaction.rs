@@ -80,7 +80,8 @@ impl Wal {
 
     /// Returns live entries of a segment, and their bytes, up to one step's worth.
     fn choose_live(&self, segment: SegmentId) -> (Vec<(GroupId, LogIndex)>, u64) {
-        let (mut chosen, mut bytes) = (Vec::new(), 0);
+        let mut chosen = Vec::new();
+        let mut bytes = 0;
         for (group, state) in &self.store.index.read().groups {
             for (index, location) in state.locations().filter(|(_, at)| at.segment == segment) {
                 if bytes >= self.store.options.compaction_step_bytes as u64 {

@@ -39,7 +39,8 @@ impl Wal {
         // A killed process may have created the newest segment without syncing the directory.
         disk.sync_dir(&dir)?;
         log_scan.truncate_and_sync_tail()?;
-        let (next_segment, previous) = (log_scan.next_segment, log_scan.end);
+        let next_segment = log_scan.next_segment;
+        let previous = log_scan.end;
         let store = log_scan.into_store(disk, dir, options)?;
         Self::start(store, next_segment, previous)
     }
@@ -96,7 +97,8 @@ impl RecoveryScan {
             candidates.push(read_candidate(disk, dir, id)?);
         }
         let base = bases.last().copied();
-        let (mut obsolete, mut kept) = (Vec::new(), Vec::new());
+        let mut obsolete = Vec::new();
+        let mut kept = Vec::new();
         for candidate in candidates {
             if is_obsolete(&candidate, base) {
                 obsolete.push(candidate.id)
@@ -190,7 +192,8 @@ impl RecoveryScan {
         let bytes = bytes
             .get(..usize::try_from(limit).unwrap_or(usize::MAX))
             .unwrap_or(bytes);
-        let (mut at, mut end) = (SEGMENT_HEADER_BYTES, SEGMENT_HEADER_BYTES);
+        let mut at = SEGMENT_HEADER_BYTES;
+        let mut end = SEGMENT_HEADER_BYTES;
         self.last_batch = at;
         while at < limit {
             let scan = scan_batch(bytes, segment, at);

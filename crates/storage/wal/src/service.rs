@@ -403,7 +403,8 @@ impl Shared {
         let store = wal.store();
         let options = store.options.clone();
         let dir = store.dir.clone();
-        let (disk, index) = (Arc::clone(&store.disk), Arc::clone(&store.index));
+        let disk = Arc::clone(&store.disk);
+        let index = Arc::clone(&store.index);
         let queue = Queue::new(options.queue_operations_max, options.queue_bytes_max);
         let writer = Writer::new(wal);
         let (inline, writer) = if inline {
@@ -441,7 +442,8 @@ impl Shared {
 
     fn locations(&self, group: GroupId, range: Range<LogIndex>, bytes_max: usize) -> Result<DiskLocations> {
         let index = self.index.read();
-        let (mut locations, mut bytes) = (Vec::new(), 0);
+        let mut locations = Vec::new();
+        let mut bytes = 0;
         for entry in (range.start.0..range.end.0).map(LogIndex) {
             let found = locate(&index, group, entry);
             let (location, file) = found.ok_or(Error::NotInLog { group, index: entry })?;

@@ -77,7 +77,8 @@ impl Watermark {
 }
 
 fn encode(synced: Synced) -> Vec<u8> {
-    let (batch, segment) = (synced.batch.0.to_le_bytes(), synced.segment.0.to_le_bytes());
+    let batch = synced.batch.0.to_le_bytes();
+    let segment = synced.segment.0.to_le_bytes();
     let fields = [&MAGIC[..], &batch, &segment].concat();
     let crc = crc32c::crc32c(&fields).to_le_bytes();
     let mut out = Vec::with_capacity(SLOT_BYTES);

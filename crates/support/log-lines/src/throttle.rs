@@ -60,7 +60,8 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
 
     /// Records an occurrence, and returns `Some` if it should be logged.
     pub fn record(&self, key: T, pace: LogRate) -> Option<LogPermit> {
-        let (now, mut windows) = (Instant::now(), self.windows.lock());
+        let now = Instant::now();
+        let mut windows = self.windows.lock();
         if !windows.contains_key(&key) {
             self.evict_if_full(&mut windows, now);
         }
@@ -70,7 +71,8 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
             suppressed: 0,
         });
         if now >= window.ends {
-            (window.ends, window.lines) = (now + pace.window, 0);
+            window.ends = now + pace.window;
+            window.lines = 0;
         }
         if window.lines >= pace.lines_max {
             window.suppressed += 1;
@@ -85,7 +87,8 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
 
     /// Returns whether `key` can be recorded without evicting another key's active window.
     pub fn has_capacity_for(&self, key: &T) -> bool {
-        let (now, windows) = (Instant::now(), self.windows.lock());
+        let now = Instant::now();
+        let windows = self.windows.lock();
         windows.len() < self.keys_max
             || windows.contains_key(key)
             || windows.values().any(|window| now >= window.ends)

@@ -50,7 +50,8 @@ pub struct OtlpOptions {
 /// Builds an exporter. The builders of the three signals have no trait in common.
 macro_rules! build_exporter {
     ($exporter:ty, $signal:literal, $collector:expr, $failures:expr) => {{
-        let (builder, transport) = (<$exporter>::builder(), Transport::new($collector)?);
+        let builder = <$exporter>::builder();
+        let transport = Transport::new($collector)?;
         let inner = if $collector.is_grpc {
             let builder = builder.with_tonic().with_timeout($collector.timeout);
             builder

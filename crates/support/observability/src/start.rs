@@ -78,7 +78,8 @@ impl Observability {
         let mut sinks = vec![log.clone(), auth.clone()];
         sinks.extend(options.audit_log.file.is_some().then(|| audit.clone()));
         let level = LevelControl::new(options.log.level, options.log.filter.as_deref())?;
-        let (durations, failures) = (SpanDurations::default(), Arc::<Failures>::default());
+        let durations = SpanDurations::default();
+        let failures = Arc::<Failures>::default();
         let spans = options.otlp.span_processor(&failures)?.map(Arc::new);
         let logs = options.otlp.logger_provider(&failures)?;
         let metrics = options
@@ -93,7 +94,8 @@ impl Observability {
             options.otlp.observe_interval(&metrics.meter("process"));
             audit.observe_losses(&metrics.meter("process"), "facteur_audit_lost_lines");
         }
-        let (auth_log, mail_addresses) = (options.auth_log.enabled, options.log.mail_addresses);
+        let auth_log = options.auth_log.enabled;
+        let mail_addresses = options.log.mail_addresses;
         let lines = LineFormat {
             format: options.log.format,
             mail_addresses,

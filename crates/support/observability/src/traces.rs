@@ -92,7 +92,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
         let Some((kind, span)) = kind_of(fields.metadata()).zip(context.span(id)) else {
             return;
         };
-        let (started, is_local_root) = (Instant::now(), kind == SpanKind::Server);
+        let started = Instant::now();
+        let is_local_root = kind == SpanKind::Server;
         let mut attributes = match self.processor {
             Some(_) => Attributes::new(self.mail_addresses),
             None => Attributes::for_log(),
@@ -184,7 +185,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             open.events.dropped_count = open.events.dropped_count.saturating_add(1);
             return;
         }
-        let (mut attributes, level) = (Attributes::new(false), event.metadata().level());
+        let mut attributes = Attributes::new(false);
+        let level = event.metadata().level();
         event.record(&mut attributes);
         attributes.pairs.push(KeyValue::new("level", level.as_str()));
         let event = trace::Event::new(attributes.message, wall_clock(), attributes.pairs, 0);
@@ -236,7 +238,8 @@ impl TraceLayer {
                 .stages
                 .leave(conventions::stage(span.name()), Instant::now());
         };
-        let (now, is_sampled) = (Instant::now(), record.context.is_sampled);
+        let now = Instant::now();
+        let is_sampled = record.context.is_sampled;
         if record.kind != SpanKind::Server {
             command.stages.leave(conventions::stage(record.name), now);
             let is_trivial = conventions::is_wait(record.name)
@@ -282,9 +285,11 @@ impl TraceLayer {
 
     /// Returns whether a command, or a call on behalf of one, has failed or was slow.
     fn log_if_notable(&self, root: &SpanRecord, stages: &Stages, id: Id, now: Instant) -> bool {
-        let (attributes, elapsed, of_client) =
-            (&root.attributes, now - root.started, stages.client_time(now));
-        let (is_call, command) = (root.name == conventions::RPC, attributes.get("command"));
+        let attributes = &root.attributes;
+        let elapsed = now - root.started;
+        let of_client = stages.client_time(now);
+        let is_call = root.name == conventions::RPC;
+        let command = attributes.get("command");
         // IDLE and streams last as long as the client wants.
         let waited = if is_call || command == Some("idle") {
             stages.longest_visit(now)
@@ -329,10 +334,8 @@ impl SpanRecord {
     }
 
     fn into_data(self, ended: Instant) -> SpanData {
-        let (trace_id, span_id) = (
-            TraceId::from(self.context.trace_id),
-            SpanId::from(self.context.span_id),
-        );
+        let trace_id = TraceId::from(self.context.trace_id);
+        let span_id = SpanId::from(self.context.span_id);
         let end_time = wall_clock() - ended.elapsed();
         SpanData {
             span_context: SpanContext::new(

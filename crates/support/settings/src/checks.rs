@@ -229,7 +229,8 @@ fn check_oauth(settings: &Settings, found: &mut Vec<String>) {
         "oauth.client_id and oauth.client_secret_file must be set together",
         found,
     );
-    let (others, domains) = (&oauth.other_issuers, &oauth.issuer_domains);
+    let others = &oauth.other_issuers;
+    let domains = &oauth.issuer_domains;
     require(
         others.is_empty() || (oauth.issuer.is_some() && !oauth.audiences.is_empty()),
         "oauth.other_issuers needs oauth.issuer and oauth.audiences",
@@ -252,7 +253,9 @@ fn check_oauth(settings: &Settings, found: &mut Vec<String>) {
 }
 
 fn check_identity(settings: &Settings, found: &mut Vec<String>) {
-    let (identity, ldap, sql) = (&settings.identity, &settings.ldap, &settings.sql);
+    let identity = &settings.identity;
+    let ldap = &settings.ldap;
+    let sql = &settings.sql;
     let sources = &identity.sources;
     let distinct: BTreeSet<UserSource> = sources.iter().copied().collect();
     require(

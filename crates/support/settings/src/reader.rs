@@ -38,7 +38,8 @@ impl<'a> Reader<'a> {
 
     /// As `take`, for an option with a range.
     pub fn take_within<T: Value + PartialOrd>(&mut self, key: &'static str, words: &str, range: Range) -> T {
-        let (min, max) = (default::<T>(range.0), default::<T>(range.1));
+        let min = default::<T>(range.0);
+        let max = default::<T>(range.1);
         self.take_if(key, words, |written, value: &T| {
             // `auto` is a default that lies in no range.
             let outside = (*value < min || *value > max) && *value != default(words);

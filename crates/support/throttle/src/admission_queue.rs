@@ -110,7 +110,8 @@ impl Shared {
             return Some(place);
         }
         let _waiting = self.waiting.try_acquire().ok()?;
-        let (began, mut place) = (Instant::now(), pin!(self.free.acquire()));
+        let began = Instant::now();
+        let mut place = pin!(self.free.acquire());
         loop {
             match timeout(WAIT_WHILE_SHEDDING_MAX, &mut place).await {
                 Ok(place) => return place.ok(),

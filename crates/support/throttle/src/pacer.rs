@@ -56,7 +56,8 @@ impl Pacer {
 
     /// Counts `bytes`, and returns how far the transfers are ahead of the rate without and with them.
     fn reserve(&self, bytes: u64) -> [Duration; 2] {
-        let (now, mut bucket) = (self.created.elapsed(), self.bucket.lock());
+        let now = self.created.elapsed();
+        let mut bucket = self.bucket.lock();
         let before = bucket.refill_time(now);
         bucket.take(
             Cost::of(bytes, self.bytes_per_second.get(), Duration::from_secs(1)),

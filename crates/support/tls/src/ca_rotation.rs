@@ -55,7 +55,8 @@ impl LocalCa {
         let old = CertificateAuthority::from_pem(&current)?;
         // Software that supports only one CA uses the first.
         trust(directory, &[next.certificate_pem(), old.certificate_pem()])?;
-        let (from, to) = (next_key(directory), paths(directory, "ca").key);
+        let from = next_key(directory);
+        let to = paths(directory, "ca").key;
         let renamed = fs::rename(from, &to).and_then(|()| files::sync_directory(directory));
         renamed.map_err(|source| TlsError::WriteFile { path: to, source })
     }

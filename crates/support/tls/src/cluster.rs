@@ -129,7 +129,8 @@ impl ClusterTls {
         if *known == stamps {
             return Ok(Reload::Unchanged);
         }
-        let (new, current) = (Snapshot::load(files)?, self.current.load_full());
+        let new = Snapshot::load(files)?;
+        let current = self.current.load_full();
         if new.identity != current.identity {
             return Err(TlsError::OtherIdentity {
                 expected: current.identity.clone(),
@@ -171,7 +172,8 @@ impl ClusterTls {
         let mut source = self.source.lock();
         let (files, known) = &mut *source;
         if files.chain != own.chain || files.key != own.key {
-            (files.chain, files.key) = (own.chain.clone(), own.key.clone());
+            files.chain = own.chain.clone();
+            files.key = own.key.clone();
             known.clear();
         }
         drop(source);

@@ -79,7 +79,8 @@ fn verdict(cluster: &Diagnosis) -> Value {
 }
 
 fn topology(cluster: &Diagnosis) -> Value {
-    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let state = &cluster.state;
+    let topology = &cluster.state.topology;
     let nodes = topology.nodes.iter().map(|(id, node)| {
         let report = state.reports.get(id);
         let replicas = report.iter().flat_map(|report| &report.replicas).map(|replica| {

@@ -20,7 +20,8 @@ pub(super) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut progress = Progress::begin("changes", console);
-    let (mut idle_polls, mut reported) = (0, None);
+    let mut idle_polls = 0;
+    let mut reported = None;
     let end = loop {
         let now = ClusterSnapshot::take(service).await?;
         let left = now.pending_changes(&now.observed());

@@ -59,7 +59,8 @@ fn write_tables(
     at_risk: &[GroupId],
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let (topology, primary) = (&snapshot.topology, &snapshot.topology.sites.primary);
+    let topology = &snapshot.topology;
+    let primary = &snapshot.topology.sites.primary;
     let loss = snapshot
         .describe_loss()
         .unwrap_or_else(|| "everything that is not in the backup: there is no second site".to_owned());
@@ -87,7 +88,8 @@ fn write_tables(
     if topology.sites.standby.is_none() {
         return Ok(());
     }
-    let (groups, switching) = (topology.groups.len(), topology.switching_groups().len());
+    let groups = topology.groups.len();
+    let switching = topology.switching_groups().len();
     let mut fields = vec![
         ("Recovery point", point_cell(snapshot.recovery_point())),
         (

@@ -275,7 +275,8 @@ fn has_taken_over(snapshot: &ClusterSnapshot, site: &str) -> bool {
 }
 
 fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
-    let (topology, site) = (&snapshot.topology, &plan.site);
+    let topology = &snapshot.topology;
+    let site = &plan.site;
     let removed = topology
         .nodes
         .iter()
@@ -318,7 +319,8 @@ async fn await_service(
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<ClusterSnapshot, CliError> {
-    let (mut unchanged, mut reported) = (0, None);
+    let mut unchanged = 0;
+    let mut reported = None;
     loop {
         match ClusterSnapshot::take(service).await {
             Ok(now) if has_taken_over(&now, site) => {

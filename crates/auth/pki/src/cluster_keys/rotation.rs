@@ -26,7 +26,8 @@ pub fn prepare(directory: &Path) -> Result<(), Failure> {
         let wrong = "the previous secret is still trusted; retire it first";
         return Err(Failure::new(Exit::Config, wrong));
     }
-    let (path, made) = (next_path(directory), host::random::<SECRET_BYTES>());
+    let path = next_path(directory);
+    let made = host::random::<SECRET_BYTES>();
     durable_file::replace(&path, &made).or_exit(Exit::CannotCreate, path.display())?;
     write(directory, &[keys.secret.expose(), &made])
 }

@@ -131,7 +131,8 @@ fn check_sha_crypt(rest: &str, hash_length: usize) -> Result<(), AuthError> {
         }
         field = fields.next().unwrap_or_default();
     }
-    let (salt, hash) = (field, fields.next().unwrap_or_default());
+    let salt = field;
+    let hash = fields.next().unwrap_or_default();
     let valid = (1..=16).contains(&salt.len())
         && salt.bytes().all(|byte| byte.is_ascii_graphic())
         && hash.len() == hash_length
@@ -171,7 +172,9 @@ fn check_yescrypt(rest: &str) -> Result<(), AuthError> {
         return Err(AuthError::MalformedHash);
     };
     let parameters: Params = parameters.parse().map_err(|_| AuthError::MalformedHash)?;
-    let (n, r, p) = (parameters.n(), parameters.r(), parameters.p());
+    let n = parameters.n();
+    let r = parameters.r();
+    let p = parameters.p();
     if yescrypt_memory_kib(&parameters) > u64::from(MEMORY_KIB_MAX) || p > LANES_MAX {
         return Err(AuthError::ExcessiveHashCost);
     }

@@ -115,7 +115,8 @@ pub(super) fn lanman(password: &str) -> [u8; 16] {
 fn encrypt(key: u64, swapped: u64, times: usize, block: u64) -> u64 {
     let keys = round_keys(key);
     let block = permute(block, 64, &INITIAL);
-    let (mut left, mut right) = (block >> 32, block & 0xffff_ffff);
+    let mut left = block >> 32;
+    let mut right = block & 0xffff_ffff;
     for _ in 0..times {
         for key in keys {
             (left, right) = (right, left ^ feistel(right, key, swapped));

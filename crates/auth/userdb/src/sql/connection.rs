@@ -130,7 +130,8 @@ impl Connection {
             Self::Postgres(_) => statement.render(identity, |number| format!("${number}")),
             Self::MySql(_) | Self::Sqlite(_) => statement.render(identity, |_| "?".to_owned()),
         };
-        let (text, parameters) = (AssertSqlSafe(text), parameters.into_iter());
+        let text = AssertSqlSafe(text);
+        let parameters = parameters.into_iter();
         match self {
             Self::Postgres(connection) => {
                 // Outside a transaction, PgBouncer may prepare and execute a statement on different connections.

@@ -53,7 +53,8 @@ impl Reporter {
 
     /// Updates the progress display.
     pub fn progress(&mut self, counts: Counts) {
-        let (done, all) = (self.done, self.accounts);
+        let done = self.done;
+        let all = self.accounts;
         let bytes = human(counts.bytes);
         let waiting = if counts.is_waiting {
             "; waiting for offloading to free disk space"
@@ -125,7 +126,8 @@ impl Reporter {
         match self.format {
             Format::Json => {
                 let mut all = report_json(&self.total);
-                (all["complete"], all["dry_run"]) = (is_complete.into(), is_dry_run.into());
+                all["complete"] = is_complete.into();
+                all["dry_run"] = is_dry_run.into();
                 all["accounts"] = self.results.into();
                 output::print(&format!("{all:#}\n"))?;
             }

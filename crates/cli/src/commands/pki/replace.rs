@@ -28,7 +28,8 @@ fn authority(directory: &Path, step: RotationStep) -> Result<String, Failure> {
     };
     let reissued = taken.or_exit(Exit::CannotCreate, directory.display())?;
     let file = directory.join("ca.pem");
-    let (file, option) = (file.display(), directory_option(directory));
+    let file = file.display();
+    let option = directory_option(directory);
     Ok(match step {
         RotationStep::Prepare => format!(
             "Prepared a new CA. {file} now holds both CA certificates.\nCopy it to every process, and to \
@@ -59,7 +60,8 @@ fn secret(directory: &Path, step: RotationStep) -> Result<String, Failure> {
         RotationStep::Retire => rotation::retire(directory),
     }?;
     let file = ClusterKeys::path(directory);
-    let (file, option) = (file.display(), directory_option(directory));
+    let file = file.display();
+    let option = directory_option(directory);
     Ok(match step {
         RotationStep::Prepare => format!(
             "Prepared a new secret as the second entry of {file}.\nCopy the file to every storage node, \

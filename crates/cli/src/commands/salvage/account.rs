@@ -143,10 +143,8 @@ fn restrict_extras(written: &[FoundMailbox], extras: &mut AccountExtras) -> Vec<
     extras.annotations.retain(|annotation| {
         let unwritten = annotation.mailbox.as_ref().filter(|name| !written.contains(name));
         findings.extend(unwritten.map(|name| {
-            let (entry, value) = (
-                annotation.entry.as_str(),
-                String::from_utf8_lossy(&annotation.value),
-            );
+            let entry = annotation.entry.as_str();
+            let value = String::from_utf8_lossy(&annotation.value);
             Finding::notice(
                 name,
                 format!(
@@ -190,14 +188,17 @@ impl MailboxCopy<'_> {
             highest_modseq: ModSeq::ZERO,
         };
         let mut writer = target.open(&imported, mode).await?;
-        let (present, mut batch, mut bytes) = (writer.present(), Vec::new(), 0);
+        let present = writer.present();
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for (record, state) in messages {
             if present.contains(record.uid) {
                 self.report.balance.found += 1;
                 self.report.balance.present += 1;
                 continue;
             }
-            let (blob, size) = (record.blob, record.size);
+            let blob = record.blob;
+            let size = record.size;
             match self
                 .node
                 .stored_content(self.account, StoredBlob { blob, size })

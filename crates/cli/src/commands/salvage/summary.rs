@@ -44,7 +44,8 @@ impl Summary {
         };
         self.incomplete_accounts += usize::from(!report.is_complete());
         let mut json = report_json(report);
-        (json["account"], json["directory"]) = (address.as_str().into(), directory.to_string_lossy().into());
+        json["account"] = address.as_str().into();
+        json["directory"] = directory.to_string_lossy().into();
         self.accounts.push(json);
 
         if self.format == Format::Table {
@@ -76,11 +77,9 @@ impl Summary {
 
     /// Prints the totals, and fails unless everything was written.
     pub(super) fn finish(self) -> Result<(), Failure> {
-        let (incomplete, accounts, groups) = (
-            self.incomplete_accounts,
-            self.accounts.len(),
-            self.total.findings.len(),
-        );
+        let incomplete = self.incomplete_accounts;
+        let accounts = self.accounts.len();
+        let groups = self.total.findings.len();
         let is_complete = incomplete == 0 && groups == 0;
         let text = match self.format {
             Format::Table if self.is_dry_run => {
@@ -89,7 +88,8 @@ impl Summary {
             Format::Table => self.total.balance.to_string(),
             Format::Json => {
                 let mut json = report_json(&self.total);
-                (json["complete"], json["dry_run"]) = (is_complete.into(), self.is_dry_run.into());
+                json["complete"] = is_complete.into();
+                json["dry_run"] = self.is_dry_run.into();
                 json["accounts"] = self.accounts.into();
 
                 format!("{json:#}")

@@ -21,7 +21,8 @@ impl TestReport {
 
     /// Renders the actions and the trace.
     pub fn text(&self, format: Format) -> String {
-        let (actions, trace) = (&self.outcome.actions, &self.outcome.trace);
+        let actions = &self.outcome.actions;
+        let trace = &self.outcome.trace;
         match format {
             Format::Json => {
                 let object = json!({
@@ -54,7 +55,9 @@ impl TestReport {
             .map(|result| format!(": {result}"))
             .unwrap_or_default();
         let value = step.value.as_ref().map(|value| format!(" ({value})"));
-        let (script, line, text) = (self.script_of(step), step.line, &step.text);
+        let script = self.script_of(step);
+        let line = step.line;
+        let text = &step.text;
         format!("{script}:{line}: {text}{result}{}", value.unwrap_or_default())
     }
 

@@ -89,7 +89,8 @@ fn write(issued: &CertificatePem, directory: &Path, name: &str) -> Result<(), Fa
 }
 
 fn copy(name: &str, from: &Path, to: &Path) -> Result<(), Failure> {
-    let (from, to) = (from.join(name), to.join(name));
+    let from = from.join(name);
+    let to = to.join(name);
     let bytes = std::fs::read(&from).or_exit(Exit::Io, from.display())?;
     durable_file::replace(&to, &bytes).or_exit(Exit::CannotCreate, to.display())
 }

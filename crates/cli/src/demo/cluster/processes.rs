@@ -98,7 +98,8 @@ impl Processes {
 impl Stage {
     fn supervise(&mut self, mut child: Child, member: &Member, line: String) {
         let stop = self.stop.clone();
-        let (name, log) = (member.name(), member.log_file());
+        let name = member.name();
+        let log = member.log_file();
         self.tasks.spawn(async move {
             let how = match wait_for_exit(&mut child, &stop).await {
                 Ok(status) => status.to_string(),

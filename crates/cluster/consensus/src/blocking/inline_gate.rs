@@ -53,7 +53,8 @@ impl InlineGate {
     /// # Errors
     /// Returns the panic payload if the call panics, as joining a thread does.
     pub fn measure<T>(&self, call: impl FnOnce() -> T) -> thread::Result<T> {
-        let (began, used) = (self.origin.elapsed(), ThreadUsage::by_this_thread());
+        let began = self.origin.elapsed();
+        let used = ThreadUsage::by_this_thread();
         let result = catch_unwind(AssertUnwindSafe(call));
         let ended = self.origin.elapsed();
         let passed = ended.saturating_sub(began);

@@ -58,7 +58,8 @@ impl Group<MailMachine> {
         end: u64,
         bytes_max: usize,
     ) -> Result<Option<MailEntries>> {
-        let (log, machine) = (self.log.clone(), self.share_machine());
+        let log = self.log.clone();
+        let machine = self.share_machine();
         let read = move || -> Result<Option<MailEntries>> {
             let Some(records) = read_after(&log, after, LogIndex(end), bytes_max)? else {
                 return Ok(None);

@@ -41,7 +41,8 @@ impl<M: Machine> Group<M> {
     /// [`Error::Diverged`], or the history or the log is unreadable.
     pub fn check_history(&self, history: Bytes) -> Result<()> {
         let lineage: Lineage = wire::decode(history, "a history")?;
-        let (applied, log) = (self.machine.applier.last(), self.log.state()?);
+        let applied = self.machine.applier.last();
+        let log = self.log.state()?;
         let Some(divergence) = self.find_divergence(&lineage, &[], &log, applied)? else {
             return Ok(());
         };

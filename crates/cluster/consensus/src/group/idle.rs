@@ -26,7 +26,8 @@ impl<M: Machine> Group<M> {
     /// Updates the quiescence state and starts or stops openraft's timers to match.
     pub(crate) fn update_quiescence<T>(&self, change: impl FnOnce(&mut Quiescence) -> T) -> T {
         let mut quiescence = self.quiescence.lock();
-        let (rested, planned) = (quiescence.quiesced_at(), quiescence.campaign());
+        let rested = quiescence.quiesced_at();
+        let planned = quiescence.campaign();
         let timers = (quiescence.ticks(), quiescence.elects());
         let result = change(&mut quiescence);
         if (quiescence.ticks(), quiescence.elects()) != timers {
@@ -117,10 +118,8 @@ impl<M: Machine> Group<M> {
     /// Returns the election timeout of a follower that has stopped ticking, counted as if it had just heard from its
     /// leader.
     fn election_timeout(&self) -> Duration {
-        let (min, max) = (
-            self.options.election_timeout_min,
-            self.options.election_timeout_max,
-        );
+        let min = self.options.election_timeout_min;
+        let max = self.options.election_timeout_max;
         min + self.jitter(0, max.saturating_sub(min))
     }
 

@@ -157,7 +157,9 @@ impl<M: Machine> Group<M> {
         Q: Fn(&SubjectRows<'_>) -> T + Send + 'static,
     {
         let mut results = Vec::new();
-        let (mut next, mut wanted, mut query) = (Some(Subject::header()), wanted, query);
+        let mut next = Some(Subject::header());
+        let mut wanted = wanted;
+        let mut query = query;
         while let Some(after) = next {
             let tables = self.machine.applier.share_tables();
             let list = move || (tables.subjects_after(&after, SUBJECTS_PER_VIEW, &wanted), wanted);
@@ -230,7 +232,8 @@ fn chunk_of_keys(
         amends: true,
         ..SubjectChunk::default()
     };
-    let (mut key_bytes, mut value_bytes) = (0, 0);
+    let mut key_bytes = 0;
+    let mut value_bytes = 0;
     for key in keys {
         if key_bytes >= CHANGED_KEY_BYTES_MAX || value_bytes >= bytes_max {
             return Ok(chunk);

@@ -34,8 +34,10 @@ pub(super) async fn recover(
     policy: GapPolicy,
 ) -> Result<Option<LogGap>> {
     let log = log_store.get_log_state().await.map_err(failed)?;
-    let (purged, last) = (log.last_purged_log_id, log.last_log_id);
-    let (snapshot, applied) = (machine.snapshots.position(), machine.applier.state().last);
+    let purged = log.last_purged_log_id;
+    let last = log.last_log_id;
+    let snapshot = machine.snapshots.position();
+    let applied = machine.applier.state().last;
     tracing::debug!(
         group = group.0,
         ?snapshot,
@@ -98,7 +100,8 @@ async fn restore_term(log_store: &mut LogStore, last: Option<LogId>) -> Result<(
 
 /// Loads the snapshot, and treats the entries up to `last` as applied.
 async fn skip_to(machine: &StateMachine, last: Option<LogId>) -> Result<()> {
-    let (applier, snapshots) = (Arc::clone(&machine.applier), Arc::clone(&machine.snapshots));
+    let applier = Arc::clone(&machine.applier);
+    let snapshots = Arc::clone(&machine.snapshots);
     let skip = move || {
         if let Some(stored) = snapshots.current() {
             applier.load(&snapshots, &stored)?;

@@ -155,7 +155,8 @@ impl SharedContext {
             }
             let withheld_until = withholds.then(|| Instant::now() + self.options.vote_withholding());
             let config = self.options.config(!withholds)?;
-            let (fence, history) = (Fence::default(), Arc::clone(&log_store.history));
+            let fence = Fence::default();
+            let history = Arc::clone(&log_store.history);
             let silence = Arc::default();
             let shared = (fence.clone(), Arc::clone(&silence), Arc::clone(&history));
             let network = PeerNetwork::new((id, replica), self, shared, task_guards.task_guard());
@@ -231,8 +232,10 @@ impl SharedContext {
         machine: Arc<dyn ErasedMachine>,
         task_guard: TaskGuard,
     ) -> Result<(StateMachine, LogStore)> {
-        let (disk, engine) = (Arc::clone(&self.disk), Arc::clone(&self.engine));
-        let (snapshot_bytes, formats) = (self.options.snapshot_log_bytes, self.formats.clone());
+        let disk = Arc::clone(&self.disk);
+        let engine = Arc::clone(&self.engine);
+        let snapshot_bytes = self.options.snapshot_log_bytes;
+        let formats = self.formats.clone();
         let open = move || -> Result<_> {
             let directory = snapshot_directory(replica)?;
             let tables = Arc::new(GroupTables::new(engine.table(TableId::new(replica.0))));

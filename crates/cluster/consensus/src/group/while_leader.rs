@@ -23,7 +23,8 @@ impl<M: Machine> Group<M> {
     pub(super) async fn while_leader<T>(&self, call: impl Future<Output = T>) -> Result<T> {
         // A newly elected leader has no acknowledgements yet.
         let contact_due = Instant::now() + self.options.election_timeout_max * 2;
-        let (mut call, mut was_deposed) = (pin!(call), false);
+        let mut call = pin!(call);
+        let mut was_deposed = false;
         loop {
             tokio::select! {
                 // openraft logs an error if a call is polled after it has stopped.

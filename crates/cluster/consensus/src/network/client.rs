@@ -214,7 +214,8 @@ impl SnapshotSender<'_> {
 
     async fn chunk(&mut self, content: WireChunk) -> Result<WireChunkOutcome, RpcError> {
         self.client.network.throttle.acquire(content.encoded_len()).await;
-        let (history, target) = (&self.client.network.history, self.client.target);
+        let history = &self.client.network.history;
+        let target = self.client.target;
         let chunk = WireChunk {
             lineage: (self.sequence == 0).then(|| history.lineage(self.vote.term, target)),
             vote: Some(self.vote),
@@ -247,9 +248,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         if self.is_unacknowledged && self.network.silence.lock().is_silent() {
             return Err(rpc_error(Error::NoQuorum));
         }
-        let (history, term) = (&self.network.history, request.vote.leader_id.term);
+        let history = &self.network.history;
+        let term = request.vote.leader_id.term;
         let lineage = history.lineage(term, self.target);
-        let (acknowledged, payload) = (lineage.acknowledged, messages::encode_append(&request, lineage));
+        let acknowledged = lineage.acknowledged;
+        let payload = messages::encode_append(&request, lineage);
         let deadline = if request.entries.is_empty() {
             option.soft_ttl()
         } else {

@@ -285,7 +285,8 @@ pub(super) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> By
 
 pub(super) fn decode_transfer(payload: Bytes) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
     let wire: WireTransfer = wire::decode(payload, "a transfer request")?;
-    let (from, last) = (required_vote(wire.from)?, wire.last.map(LogId::from));
+    let from = required_vote(wire.from)?;
+    let last = wire.last.map(LogId::from);
     Ok(TransferLeaderRequest::new(from, wire.to.into(), last))
 }
 

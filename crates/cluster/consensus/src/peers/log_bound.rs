@@ -27,7 +27,9 @@ type Positions = BTreeMap<ReplicaId, u64>;
 impl Peers {
     /// Checks the size of the log once in each ping interval, forever.
     pub(super) async fn bound_log(&self) {
-        let (mut recent, mut newer, mut sampled) = (Positions::new(), Positions::new(), Instant::now());
+        let mut recent = Positions::new();
+        let mut newer = Positions::new();
+        let mut sampled = Instant::now();
         loop {
             sleep(self.options.ping_interval).await;
             if sampled.elapsed() >= RECENT_FOR {

@@ -32,7 +32,8 @@ pub fn uptime_of_timers() -> Uptime {
 }
 
 fn of_timers() -> Duration {
-    let (now, origin) = (Instant::now(), *ORIGIN);
+    let now = Instant::now();
+    let origin = *ORIGIN;
     // Each runtime with simulated time starts at a different instant.
     let after = now.saturating_duration_since(origin);
     (BEFORE_ORIGIN + after).saturating_sub(origin.saturating_duration_since(now))

@@ -112,7 +112,8 @@ impl PartReceiver {
             && section.parts.len() == self.received
         {
             self.writer.add_section(subject, section)?;
-            (self.current, self.received) = (self.sections.read()?, 0);
+            self.current = self.sections.read()?;
+            self.received = 0;
         }
         Ok(())
     }

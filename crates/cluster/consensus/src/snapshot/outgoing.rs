@@ -27,7 +27,8 @@ impl OutgoingSnapshot {
 
     /// Repeats [`read`](Self::read) until it has `bytes_min` bytes or the snapshot ends. Blocks.
     pub(crate) fn read_batch(&mut self, bytes_min: usize) -> Result<Vec<(Bytes, bool)>, SnapshotError> {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_min
             && let Some(read) = self.read()?
         {

@@ -159,7 +159,8 @@ impl SnapshotStore {
         if self.disk.free_bytes(&self.directory)? >= reserve_bytes {
             return Ok(());
         }
-        let (operation, path) = (disk::Operation::Write, self.directory.clone());
+        let operation = disk::Operation::Write;
+        let path = self.directory.clone();
         Err(disk::Error::NoSpace { operation, path }.into())
     }
 

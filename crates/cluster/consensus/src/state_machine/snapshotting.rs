@@ -53,7 +53,8 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
 impl StateMachine {
     /// Writes a snapshot of the tables, unless that leaves fewer than `reserve_bytes` free.
     pub(crate) async fn write_snapshot(&self, reserve_bytes: u64) -> Result<Arc<StoredSnapshot>> {
-        let (store, applier) = (Arc::clone(&self.snapshots), Arc::clone(&self.applier));
+        let store = Arc::clone(&self.snapshots);
+        let applier = Arc::clone(&self.applier);
         applier.snapshot_begins();
         let begin = move || -> Result<_> {
             store.check_space(reserve_bytes)?;
@@ -76,7 +77,8 @@ impl StateMachine {
             };
             let (rest, stored) = self.writers.run(step).await??;
             if let Some(stored) = stored {
-                let (at, bytes) = (stored.state.last, rest.written_bytes());
+                let at = stored.state.last;
+                let bytes = rest.written_bytes();
                 let reused_bytes = rest.reused_bytes();
                 tracing::debug!(
                     group = self.applier.group.0,

@@ -155,7 +155,8 @@ impl<'a> SubjectRows<'a> {
             Bound::Unbounded => open.map(<[u8]>::to_vec),
             bound => bound.map(|key| self.key(key)),
         };
-        let (start, end) = (join(start, whole.from()), join(end, whole.to()));
+        let start = join(start, whole.from());
+        let end = join(end, whole.to());
         KeyRange::between(start.as_ref().map(Vec::as_slice), end.as_ref().map(Vec::as_slice))
     }
 

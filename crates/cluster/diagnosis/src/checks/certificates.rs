@@ -17,7 +17,9 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         others.filter_map(|report| Some((report.name.clone(), report.into(), report.certificate.as_ref()?)));
     let overdue = of_nodes.chain(of_others).filter(|(_, _, end)| end.is_overdue);
     let problems = overdue.map(|(subject, process, end)| {
-        let (name, used_for, when) = (&process.name, &end.used_for, describe_expiry(end));
+        let name = &process.name;
+        let used_for = &end.used_for;
+        let when = describe_expiry(end);
         let text = format!("the certificate of {name} for {used_for} {when}");
         Problem::new(Check::Certificates, &text, renewal(&subject, &process, end))
     });

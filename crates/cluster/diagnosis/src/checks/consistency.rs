@@ -45,7 +45,8 @@ pub(super) fn disagreements(cluster: &Diagnosis) -> Vec<Problem> {
 
 pub(super) fn diverged_replicas(cluster: &Diagnosis) -> Vec<Problem> {
     let problems = cluster.state.reports.values().filter_map(|report| {
-        let (name, groups) = (cluster.state.name(report.node), format_groups(&report.diverged)?);
+        let name = cluster.state.name(report.node);
+let groups = format_groups(&report.diverged)?;
         let text = format!(
             "{name} has stopped in {groups}: its history differs from the leader's, as after a node has run from an older \
              copy of its data"

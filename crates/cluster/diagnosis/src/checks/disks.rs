@@ -43,7 +43,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         .values()
         .filter(|report| !report.disk_stall.is_zero());
     let hung = hung.map(|report| {
-        let (node, stall) = (state.name(report.node), span(report.disk_stall));
+        let node = state.name(report.node);
+        let stall = span(report.disk_stall);
         let advice =
             "Check the kernel log and the volume. If hangs recur, keep leadership away from the node.";
         let fix = Fix::new(advice, format!("facteur node drain {}", word(&node)));
@@ -58,7 +59,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
 
 /// Reports the groups that need a new replica which fits on none of the nodes that could take it.
 fn unplaced_groups(cluster: &Diagnosis) -> Option<Problem> {
-    let (state, space) = (&cluster.state, cluster.state.space());
+    let state = &cluster.state;
+    let space = cluster.state.space();
     let wanted = state
         .topology
         .voters_among(state.topology.primary_nodes().count());

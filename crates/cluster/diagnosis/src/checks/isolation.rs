@@ -21,7 +21,8 @@ pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
 }
 
 pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
-    let (topology, names) = (&cluster.state.topology, Vec::from_iter(foreign(cluster)));
+    let topology = &cluster.state.topology;
+    let names = Vec::from_iter(foreign(cluster));
     if names.is_empty() {
         return Vec::new();
     }
@@ -63,7 +64,8 @@ pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> 
 
 pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
     Vec::from_iter(locked_out(cluster).map(|(report, cause)| {
-        let (name, fix) = (&report.name, reissue_rejected(&Process::from(report)));
+        let name = &report.name;
+        let fix = reissue_rejected(&Process::from(report));
         let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
         Problem::new(Check::Nodes, &text, fix)
     }))
@@ -72,7 +74,8 @@ pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
 /// Returns the nodes of the primary site that respond and those that do not, if the former are no majority. The others may then serve
 /// the mail. Of two nodes, neither can alone.
 pub(crate) fn partition(cluster: &Diagnosis) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
-    let (state, foreign) = (&cluster.state, foreign(cluster));
+    let state = &cluster.state;
+    let foreign = foreign(cluster);
     let absences = Vec::from_iter(cluster.processes.iter().flat_map(|process| &process.absences));
     let responds = |node: &NodeId| {
         let name = state.name(*node);

@@ -15,7 +15,8 @@ use crate::verdict::Diagnosis;
 use crate::wording::span;
 
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
-    let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
+    let state = &cluster.state;
+    let groups = &cluster.state.topology.groups;
     // The controller replaces a disposable group, and nobody misses it meanwhile.
     let without = groups
         .keys()
@@ -44,14 +45,16 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     if locked_out(cluster).is_some() {
         return Vec::new();
     }
-    let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
+    let state = &cluster.state;
+    let nodes = &cluster.state.topology.nodes;
     let mut groups = state.topology.groups.keys();
     let has_leaders = groups.all(|id| state.leader(*id).is_some() || state.topology.is_disposable(*id));
     let foreign = foreign(cluster);
     let silent = state.silent().into_iter();
     let silent = silent.filter(|(node, _)| !foreign.contains(state.name(*node).as_str()));
     let unreachable = silent.map(|(node, silent)| {
-        let (name, silent) = (state.name(node), span(silent));
+        let name = state.name(node);
+        let silent = span(silent);
         let is_lost = nodes.get(&node).is_some_and(|node| node.state == NodeState::Lost);
         if !is_lost && state.reports.get(&node).is_some_and(|report| report.is_outdated) {
             return outdated(&name, has_leaders);

@@ -28,7 +28,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
 }
 
 pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
-    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let state = &cluster.state;
+    let topology = &cluster.state.topology;
     let wanted = usize::try_from(topology.voters).unwrap_or(usize::MAX);
     let fewer = topology
         .groups
@@ -62,7 +63,9 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
     let Some(node) = node.filter(|node| is_reachable && node.state != NodeState::Lost) else {
         return Vec::new();
     };
-    let (mut bodies, mut lacking, mut behind) = (0, Vec::new(), Vec::new());
+    let mut bodies = 0;
+    let mut lacking = Vec::new();
+    let mut behind = Vec::new();
     let mut has_no_peer = false;
     for (group, placed) in &topology.groups {
         let is_moving = |replica| {
@@ -86,7 +89,8 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
             Voter::Behind => behind.extend(state.leader(*group).map(|_| *group)),
         }
     }
-    let (name, noun) = (&node.name, if bodies == 1 { "body" } else { "bodies" });
+    let name = &node.name;
+    let noun = if bodies == 1 { "body" } else { "bodies" };
     let findings = [
         (format!("{name} lacks {bodies} message {noun}"), lacking),
         (format!("{name} is still catching up"), behind),

@@ -26,7 +26,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     }
     let problems = affected.into_iter().filter_map(|((check, cause), processes)| {
         let names: Vec<&str> = processes.iter().map(|process| process.name.as_str()).collect();
-        let (names, first) = (names.join(", "), processes.first()?);
+        let names = names.join(", ");
+        let first = processes.first()?;
         let (text, detail, fix) = match check {
             Check::Restart => {
                 let text = format!("{names} would not work after a restart");

@@ -19,7 +19,8 @@ const RESTORE_ADVICE: &str = "The restore runs by itself, and the group's node l
                               --give-up-groups` gives those accounts up.";
 
 pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
-    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let state = &cluster.state;
+    let topology = &cluster.state.topology;
     let (primary, Some(site)) = (&topology.sites.primary, &topology.sites.standby) else {
         return Vec::new();
     };
@@ -115,7 +116,8 @@ fn stalled_switchover(cluster: &Diagnosis, cause: &str) -> Option<(String, Strin
 }
 
 pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
-    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let state = &cluster.state;
+    let topology = &cluster.state.topology;
     let unused = topology
         .site_names()
         .into_iter()
@@ -223,7 +225,8 @@ pub fn describe_salvage(topology: &Topology) -> Option<String> {
             "The accounts of {groups} are being restored from the backup; `{STATUS}` shows when that is done."
         ));
     }
-    let (site, since) = (topology.sites.former.as_ref()?, topology.sites.salvage_since?);
+    let site = topology.sites.former.as_ref()?;
+    let since = topology.sites.salvage_since?;
     let format =
         |time: Timestamp| humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.seconds()));
     let since = format(since);

@@ -45,7 +45,9 @@ pub(super) fn table<const N: usize>(titles: [&str; N], rows: impl Iterator<Item 
 }
 
 pub(super) fn document(title: &str, body: impl IntoIterator<Item = Html>) -> String {
-    let (Html(title), Html(body), style) = (text(title), joined(body), include_str!("style.css"));
+    let Html(title) = text(title);
+    let Html(body) = joined(body);
+    let style = include_str!("style.css");
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\

@@ -140,10 +140,8 @@ impl Controller {
                 "a move of slots to the group has yet to be closed",
             ));
         }
-        let (voters, upto) = (
-            voters_of(&leader.view),
-            leader.view.last_index.unwrap_or_default(),
-        );
+        let voters = voters_of(&leader.view);
+        let upto = leader.view.last_index.unwrap_or_default();
         self.replicas.check_quorum_complete(id, &voters, upto).await?;
         leader
             .control
@@ -181,7 +179,8 @@ fn next_step(
     preferred: Option<ReplicaId>,
     prospect: impl Fn(NodeId) -> Prospect,
 ) -> Step {
-    let (voters, mut wanted) = (voters_of(view), group.voters());
+    let voters = voters_of(view);
+    let mut wanted = group.voters();
     let is_member = |replica: &ReplicaId| view.members.iter().any(|member| member.replica == replica.0);
     let absent_standby = group.standbys.iter().find(|(replica, _)| !is_member(replica));
     if let Some((replica, node)) = absent_standby.filter(|_| !view.changing) {

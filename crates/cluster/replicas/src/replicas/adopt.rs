@@ -50,7 +50,8 @@ impl Replicas {
         assigned: &Placement,
         released: &BTreeSet<ReplicaId>,
     ) -> Result<(), StartError> {
-        let (mut placement, mut leaving) = (assigned.clone(), self.inner.leaving.lock().clone());
+        let mut placement = assigned.clone();
+        let mut leaving = self.inner.leaving.lock().clone();
         for (replica, group) in no_longer_here(&self.placement(), assigned) {
             if released.contains(&replica) {
                 leaving.insert(replica, group);
@@ -109,7 +110,8 @@ impl Replicas {
         if persisted.placement.epoch == PlacementEpoch::default() {
             return Ok(());
         }
-        let (disk, persisted) = (Arc::clone(&self.inner.disk), persisted.clone());
+        let disk = Arc::clone(&self.inner.disk);
+        let persisted = persisted.clone();
         let written = self.inner.blocking.run(move || persisted.write(&*disk)).await;
         written.map_err(StartError::PersistInterrupted)?
     }

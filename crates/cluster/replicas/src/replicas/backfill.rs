@@ -157,7 +157,8 @@ impl Backfill {
     /// Schedules a scan of the accounts with unfetchable blobs, with backoff.
     fn plan_rescan(&mut self, now: Instant) {
         if self.missing.is_empty() && self.lost.is_empty() {
-            (self.rescan, self.rescans) = (None, 0);
+            self.rescan = None;
+            self.rescans = 0;
         } else if self.rescan.is_none() {
             self.rescan = Some(now + RESCAN_BACKOFF.pause(self.rescans));
             self.rescans = self.rescans.saturating_add(1);
@@ -237,7 +238,8 @@ impl Replicas {
 
     /// Updates the count of missing blobs without fetching any.
     async fn count(&self, group: &Arc<Group<MailMachine>>, fill: &mut Backfill) -> Result<(), StoreError> {
-        let (id, positions) = (group.id(), &self.inner.fills.positions);
+        let id = group.id();
+        let positions = &self.inner.fills.positions;
         fill.reset_for(group.replica());
         if fill.checked.is_none() {
             let applied = self.stable_rows(group).await?.applied;

@@ -64,7 +64,8 @@ impl Replicas {
     fn blank_replica(&self, id: GroupId, placed: &GroupReplicas) -> Option<(AnyGroup, u32)> {
         let founder = placed.founder?;
         let group = self.any_group(id).ok()?;
-        let (status, this) = (group.status(), group.replica());
+        let status = group.status();
+        let this = group.replica();
         let before = placed.replicas.keys();
         let before = before.filter(|replica| **replica == founder || **replica < this);
         let turns = u32::try_from(before.count()).ok()?;

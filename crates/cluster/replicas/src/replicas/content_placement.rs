@@ -105,7 +105,8 @@ impl ContentPlacement for ReplicaPlacement {
 
     fn body_keys(&self, group: GroupId, account: AccountId) -> Result<Vec<BodyKey>, StoreError> {
         let replicas = self.replicas().ok_or(NOT_RUNNING)?;
-        let (subject, mut keys) = (Subject::Account(account), Ok(Vec::new()));
+        let subject = Subject::Account(account);
+        let mut keys = Ok(Vec::new());
         let Err(refusal) =
             replicas.query_rows_blocking(group, &subject, &mut |rows| keys = read::body_keys(rows))
         else {

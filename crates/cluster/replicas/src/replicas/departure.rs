@@ -49,7 +49,8 @@ impl Replicas {
             let Some(assigned) = self.inner.assigned.lock().clone() else {
                 return Ok(0);
             };
-            let (assigned, departed) = (&assigned, no_longer_here(&self.placement(), &assigned));
+            let departed = no_longer_here(&self.placement(), &assigned);
+            let assigned = &assigned;
             let count = departed.len();
             let checks = stream::iter(departed).map(|(replica, group)| async move {
                 let checked = self.check_dispensable(assigned, group, replica).await;

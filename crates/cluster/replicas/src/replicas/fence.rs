@@ -188,7 +188,8 @@ impl Replicas {
     pub fn fence(&self, contradiction: Contradiction) {
         self.inner.fence.change(|state| {
             if state.contradiction.is_none() || state.is_provisional {
-                (state.contradiction, state.is_provisional) = (Some(contradiction), false);
+                state.contradiction = Some(contradiction);
+                state.is_provisional = false;
             }
         });
     }
@@ -197,7 +198,8 @@ impl Replicas {
     pub fn fence_provisionally(&self, contradiction: Contradiction) {
         self.inner.fence.change(|state| {
             if state.contradiction.is_none() {
-                (state.contradiction, state.is_provisional) = (Some(contradiction), true);
+                state.contradiction = Some(contradiction);
+                state.is_provisional = true;
             }
         });
     }
@@ -284,7 +286,8 @@ impl Replicas {
             let Some(saved) = self.inner.fence.state.lock().unconfirmed.get(&id).copied() else {
                 return Ok(());
             };
-            let (group, failed) = (self.group(id)?, |error| self.store_error(&error));
+            let group = self.group(id)?;
+            let failed = |error| self.store_error(&error);
             if !has_applied(&group, saved).await.map_err(failed)? {
                 group.read_barrier().await.map_err(failed)?;
                 if !has_applied(&group, saved).await.map_err(failed)? {

@@ -35,7 +35,8 @@ impl Replicas {
         policy: GapPolicy,
         takeover: Takeover,
     ) -> Result<BTreeMap<GroupId, LogGap>, StartError> {
-        let (placement, mut gaps) = (self.placement(), BTreeMap::new());
+        let placement = self.placement();
+        let mut gaps = BTreeMap::new();
         for (group, replica) in placement.here() {
             let failed = |source| StartError::Replica { group, source };
             let mut recovered = self.recover((group, replica), policy).await;
@@ -119,7 +120,8 @@ impl Replicas {
         takeover: Takeover,
     ) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move {
-            let (this, known) = (self.placement().this, &self.inner.known);
+            let this = self.placement().this;
+            let known = &self.inner.known;
             while let Some(group) = known
                 .get()
                 .and_then(|known| known.next_group())

@@ -195,8 +195,15 @@ impl Generations {
     }
 
     async fn report(&self) {
-        let (run, batch) = (self.state.lock().current.run, (self.durable_batches)());
-        let (generation, mut links) = (Generation { run, batch }, self.peers.links());
+        let generation = {
+            // The lock keeps the run from changing before its batch is read.
+            let state = self.state.lock();
+            Generation {
+                run: state.current.run,
+                batch: (self.durable_batches)(),
+            }
+        };
+        let mut links = self.peers.links();
         links.retain(|(node, _)| self.state.lock().reported.get(node) < Some(&generation));
         take_turn(&mut links, &mut self.state.lock().last_told);
         let diverged = &self.state.lock().diverged.clone();
@@ -278,7 +285,8 @@ impl Generations {
     pub(super) async fn supersede(&self, run_min: u64) -> Result<(), StartError> {
         {
             let current = &mut self.state.lock().current;
-            (current.run, current.is_outdated) = (run_min.max(current.run + 1), false);
+            current.run = run_min.max(current.run + 1);
+            current.is_outdated = false;
         }
         self.try_save().await
     }
@@ -295,7 +303,8 @@ impl Generations {
         let mut saved = self.saved.lock().await;
         let current = self.state.lock().current.clone();
         if *saved != current {
-            let (disk, encoded) = (Arc::clone(&self.disk), current.encode_to_vec());
+            let disk = Arc::clone(&self.disk);
+            let encoded = current.encode_to_vec();
             let written = self.blocking.run(move || FILE.write(&*disk, &encoded));
             written.await.map_err(StartError::PersistInterrupted)??;
             *saved = current;

@@ -62,7 +62,8 @@ impl Replicas {
         let checks = voters
             .iter()
             .map(|(replica, node)| self.check_complete(id, (*replica, *node), upto));
-        let (mut checks, mut complete): (FuturesUnordered<_>, _) = (checks.collect(), 0);
+        let mut checks: FuturesUnordered<_> = checks.collect();
+        let mut complete = 0;
         while let Some(checked) = checks.next().await {
             complete += usize::from(checked.is_ok());
             if complete * 2 > voters.len() {

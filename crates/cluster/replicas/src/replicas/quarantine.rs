@@ -46,7 +46,8 @@ impl Replicas {
 
     /// Stops a diverged replica permanently.
     pub(super) async fn quarantine(&self, failure: &Failure) -> Result<(), StartError> {
-        let (group, replica) = (failure.group, failure.replica);
+        let group = failure.group;
+        let replica = failure.replica;
         tracing::error!(
             group = group.0,
             error = %failure.error,

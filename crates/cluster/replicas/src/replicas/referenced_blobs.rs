@@ -27,7 +27,8 @@ impl Replicas {
         let mut referenced = ReferencedBlobs::starting(after, self.inner.content.arrivals(id));
         catch_up(&group).await?;
         let mut stable = self.stable_rows(&group).await?;
-        let (mut foreign, mut slots) = (self.foreign_slots(&group).await?, BTreeSet::new());
+        let mut foreign = self.foreign_slots(&group).await?;
+        let mut slots = BTreeSet::new();
         // The second round reads the accounts that changed during the first. They may have received a reference from
         // an account that was read later, and had dropped it by then.
         for changed_after in [None, Some(stable.applied.index)] {

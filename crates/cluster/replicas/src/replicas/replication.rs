@@ -32,7 +32,8 @@ impl Replicas {
     }
 
     fn describe(&self, replica: &consensus::Group<MailMachine>) -> GroupStatus {
-        let (status, group) = (replica.status(), replica.id());
+        let status = replica.status();
+        let group = replica.id();
         let placement = self.placement();
         let is_led = if status.role == Role::Leader {
             replica.has_quorum_contact()

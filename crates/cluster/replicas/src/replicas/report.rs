@@ -107,7 +107,8 @@ impl Reporter {
     #[must_use]
     pub fn unreachable_durations(&self) -> BTreeMap<String, Duration> {
         let others = self.replicas.other_nodes().into_iter();
-        let (health, now) = (self.health.lock(), Instant::now());
+        let health = self.health.lock();
+        let now = Instant::now();
         let unreachable_durations =
             others.filter_map(|(node, name)| Some((name, health.get(&node)?.silent(now))));
         unreachable_durations.collect()

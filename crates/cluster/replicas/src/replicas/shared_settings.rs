@@ -76,11 +76,13 @@ impl Replicas {
     }
 
     async fn compare_settings(&self) {
-        let (placement, mut peers) = (self.placement(), self.other_nodes());
+        let placement = self.placement();
+        let mut peers = self.other_nodes();
         // A node without replicas serves no account, so its settings must not affect the others.
         peers.retain(|node, _| placement.groups.values().any(|group| group.on(*node).is_some()));
         let nodes: Vec<NodeId> = peers.into_keys().collect();
-        let (ours, mut found) = (self.inner.settings.own(), BTreeMap::new());
+        let ours = self.inner.settings.own();
+        let mut found = BTreeMap::new();
         for (node, theirs) in self.settings_of(nodes).await {
             found.insert(node, differing(&ours, &theirs));
         }

@@ -58,9 +58,11 @@ impl Replicas {
             due.tick().await;
             Some((self.poll_primary().await, due))
         }));
-        let (targets, refills) = (&Targets::default(), &Semaphore::new(REFILLS_MAX));
+        let targets = &Targets::default();
+        let refills = &Semaphore::new(REFILLS_MAX);
         // Each group has its own step, so that a long transfer delays no other.
-        let (mut steps, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut steps = FuturesUnordered::new();
+        let mut busy = BTreeSet::new();
         loop {
             tokio::select! {
                 biased;
@@ -142,7 +144,8 @@ impl Replicas {
         } else {
             Some(refills.acquire().await)
         };
-        let (newest, mut watch) = (targets.newest(id), group.watch());
+        let newest = targets.newest(id);
+        let mut watch = group.watch();
         let index = newest.map(|target| target.index);
         let arrived = watch.wait_for(|status| status.applied.map(|applied| applied.index) >= index);
         // An older target may be within reach.
@@ -221,7 +224,8 @@ impl Replicas {
 
     /// Returns the nodes on which a group may have its leader.
     pub(crate) fn voter_nodes(&self, id: GroupId) -> Vec<NodeId> {
-        let (placement, standbys) = (self.placement(), self.standbys_of(id));
+        let placement = self.placement();
+        let standbys = self.standbys_of(id);
         let placed = placement
             .groups
             .get(&id)

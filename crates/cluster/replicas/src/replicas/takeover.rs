@@ -174,7 +174,8 @@ impl Replicas {
 
     /// See [`rpc::GroupControl::prepare_takeover`].
     pub(super) async fn prepare_order(&self, order: Bytes, epoch: Epoch) -> Result<Bytes, StoreError> {
-        let (order, known) = (decode(order)?, self.newest_topology().await?);
+        let order = decode(order)?;
+        let known = self.newest_topology().await?;
         if known.epoch > epoch {
             return Ok(codec::encode_topology(&known));
         }

@@ -83,7 +83,8 @@ impl Replicas {
         check: &(dyn Fn(&Topology) -> Result<(), E> + Sync),
     ) -> Result<Result<CommandApplied, Rejection>, E> {
         let _exclusive = self.inner.proposing.write().await;
-        let (group, failed) = (self.topology_group()?, |error| self.store_error(&error));
+        let group = self.topology_group()?;
+        let failed = |error| self.store_error(&error);
         let term = group.write_barrier().await.map_err(failed)?;
         if let Some(topology) = group.directory().await.map_err(failed)? {
             check(&topology)?;

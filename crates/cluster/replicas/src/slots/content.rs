@@ -78,7 +78,8 @@ impl Replicas {
         let unsettled = StoreError::unavailable("the replica is catching up");
         let before = settled().await?.ok_or_else(|| unsettled.clone())?;
         let found = self.subjects_in(group, slots.slots.clone(), |_| Ok(())).await?;
-        let (mut seen, mut missing) = (Vec::new(), BTreeSet::new());
+        let mut seen = Vec::new();
+        let mut missing = BTreeSet::new();
         let mut all = true;
         for (subject, index, ()) in found {
             let Subject::Account(account) = subject else {
@@ -143,7 +144,8 @@ impl Replicas {
         purpose: FetchPurpose,
         until: Instant,
     ) {
-        let (from, to) = (slots.from, slots.to);
+        let from = slots.from;
+        let to = slots.to;
         let missing: Vec<BlobId> = scan.missing.iter().copied().collect();
         let fetches = stream::iter(missing).map(|blob| async move {
             if Instant::now() >= until {

@@ -93,9 +93,12 @@ impl Replicas {
         group: GroupId,
         subject: Subject,
     ) -> Result<MemoryRows, StoreError> {
-        let (mut rows, mut index, mut after) = (MemoryRows::new(), None, None);
+        let mut rows = MemoryRows::new();
+        let mut index = None;
+        let mut after = None;
         loop {
-            let (subject, from) = (&subject, &after);
+            let subject = &subject;
+            let from = &after;
             let chunk = self.at_slot_leader(group, |leader| async move {
                 leader
                     .subject_rows(group, subject.clone(), from.clone(), None, None)
@@ -104,7 +107,8 @@ impl Replicas {
             let chunk = chunk.await?;
             if after.is_some() && chunk.index != index {
                 // The subject changed since the first chunk; start over.
-                (rows, after) = (MemoryRows::new(), None);
+                rows = MemoryRows::new();
+                after = None;
                 continue;
             }
             index = chunk.index;

@@ -424,7 +424,8 @@ impl<L: SlotLedger> SlotMover<L> {
             complete.then_some(*replica)
         });
         // There is no need to wait for slow or unreachable replicas.
-        let (mut asked, mut holders): (FuturesUnordered<_>, _) = (asked.collect(), Vec::new());
+        let mut asked: FuturesUnordered<_> = asked.collect();
+        let mut holders = Vec::new();
         while let Some(holder) = asked.next().await {
             holders.extend(holder);
             if holders.len() > voters.len() / 2 {

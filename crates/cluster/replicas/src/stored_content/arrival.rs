@@ -72,7 +72,9 @@ impl StoredContent {
         blob: BlobId,
         kept: Option<KeptPieces>,
     ) -> Result<(), StoreError> {
-        let (store, holder, key) = (&self.inner.store, store_group(group), store_blob(blob));
+        let store = &self.inner.store;
+        let holder = store_group(group);
+        let key = store_blob(blob);
         if matches!(store.summary(holder, &key), Ok(Some(known)) if known.version == SUMMARY_VERSION) {
             return Ok(());
         }

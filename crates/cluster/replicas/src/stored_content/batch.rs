@@ -59,7 +59,8 @@ impl StoredContent {
             bytes_left: BATCH_BYTES_MAX,
         };
         while !reading.wanted.is_empty() && Instant::now() < deadline {
-            let (content, pace) = (self.clone(), self.pace_of(FetchPurpose::Refill));
+            let content = self.clone();
+            let pace = self.pace_of(FetchPurpose::Refill);
             pace.ready().await;
             let step = move || {
                 pace.step(|| reading.read_some(&content));
@@ -92,7 +93,8 @@ impl StoredContent {
         group: GroupId,
         batch: Vec<Bytes>,
     ) -> Result<Vec<BlobId>, StoreError> {
-        let (content, now) = (self.clone(), self.now());
+        let content = self.clone();
+        let now = self.now();
         let store = move || {
             let summaries = batch.iter().map(summary).collect::<Result<Vec<_>, _>>()?;
             let blobs = batch.iter().zip(&summaries);

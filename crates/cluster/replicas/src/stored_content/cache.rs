@@ -141,7 +141,8 @@ impl StoredContent {
 
     /// Empties the older generation, and makes it the newer one.
     fn turn_on_disk(&self, newer: &mut bool) -> Result<(), StoreError> {
-        let (store, older) = (&self.inner.store, GROUPS[usize::from(!*newer)]);
+        let store = &self.inner.store;
+        let older = GROUPS[usize::from(!*newer)];
         if store.group_len(older) > 0 {
             store
                 .forget_group(older)

@@ -47,10 +47,8 @@ pub fn body_blob_ids<'a>(
     owner: AccountId,
     keys: &'a [BodyKey],
 ) -> impl Iterator<Item = BlobId> + 'a {
-    let (plain, size) = (
-        BlobId::of(message),
-        u32::try_from(message.len()).unwrap_or(u32::MAX),
-    );
+    let plain = BlobId::of(message);
+    let size = u32::try_from(message.len()).unwrap_or(u32::MAX);
     let sealed = move |key| BlobId::of(&cipher_for((owner, key), plain, size).seal(0, message));
     keys.iter().map(sealed).chain([plain])
 }
@@ -215,7 +213,9 @@ impl StoredContent {
         let cipher = Arc::new(cipher);
         // An empty message has a header too.
         for step in 0..size.div_ceil(STEP_BYTES).max(1) {
-            let (content, cipher, offset) = (self.clone(), Arc::clone(&cipher), step * STEP_BYTES);
+            let content = self.clone();
+            let cipher = Arc::clone(&cipher);
+            let offset = step * STEP_BYTES;
             let next = move || {
                 let data = content.read_range(group, blob, offset..offset + STEP_BYTES)?;
                 Ok::<_, StoreError>(match &*cipher {

@@ -54,7 +54,9 @@ impl InlineBlobSink for StoredContent {
             .map(|inline_blob| unpack(inline_blob))
             .collect();
         // Use the current time, so that blobs of replayed entries are not garbage-collected before their rows exist.
-        let (store, group, now) = (&self.inner.store, store_group(group), self.now());
+        let store = &self.inner.store;
+        let group = store_group(group);
+        let now = self.now();
         let persisted = match budget {
             CallCost::Short => store.try_put_unsynced(group, &blobs, now),
             CallCost::Long => store.put_unsynced(group, &blobs, now).map(|()| true),

@@ -72,7 +72,8 @@ impl PageId {
     }
 
     fn anchor(self) -> Vec<u8> {
-        let (mailbox, row) = (self.mailbox.0.to_le_bytes(), (self.row as u64).to_le_bytes());
+        let mailbox = self.mailbox.0.to_le_bytes();
+        let row = (self.row as u64).to_le_bytes();
         [&self.account.0[..], &mailbox, &[self.level], &row].concat()
     }
 }
@@ -121,7 +122,8 @@ impl StoredContent {
     /// Call it after removing bodies, so that no header outlives its body. The writer adds only stored bodies to a page, and never
     /// during a step of this.
     pub(super) fn sweep_pages(&self, group: GroupId, named: &ReferencedBlobs) -> Result<(), StoreError> {
-        let (store, pages) = (&self.inner.store, page_group(group));
+        let store = &self.inner.store;
+        let pages = page_group(group);
         let has_room = self.has_room_for_pages();
         let is_kept = |anchor: &blobstore::BlobId| {
             let head = has_room.then(|| store.summary_prefix(pages, anchor, format::HEAD_BYTES_MAX));

@@ -32,7 +32,8 @@ impl StoredContent {
     /// Returns the saved progress of a job, or `None` if there is none or it is unreadable. After a crash during
     /// [`write_progress`](Self::write_progress), it may be the previous one. Blocks.
     pub(crate) fn read_progress(&self, job: BackgroundJob) -> Option<Bytes> {
-        let (store, group) = (&self.inner.store, job.group());
+        let store = &self.inner.store;
+        let group = job.group();
         let read = store.list(group, None, 1).and_then(|blobs| {
             let read = blobs
                 .first()
@@ -48,7 +49,8 @@ impl StoredContent {
     /// Replaces the saved progress of a job, after all blobs stored so far are durable. Returns whether that
     /// succeeded. Blocks.
     pub(crate) fn write_progress(&self, job: BackgroundJob, progress: &[u8]) -> bool {
-        let (store, group) = (&self.inner.store, job.group());
+        let store = &self.inner.store;
+        let group = job.group();
         let saved = store.sync().and_then(|()| store.put(group, progress, self.now()));
         let replaced = saved.and_then(|new| store.sweep(group, &|blob| *blob == new, UnixSeconds(u64::MAX)));
         if let Err(error) = &replaced {

@@ -152,7 +152,8 @@ impl StoredContent {
         blob: BlobId,
         purpose: Purpose,
     ) -> Result<Summary, StoreError> {
-        let (store, key) = (&self.inner.store, store_blob(blob));
+        let store = &self.inner.store;
+        let key = store_blob(blob);
         let read = || store.summary(store_group(group), &key);
         let outdated = match self.inner.reads.measure(ReadKind::Summary, read) {
             Ok(Some(summary)) if purpose.is_served_by(&summary) => return Ok(summary),

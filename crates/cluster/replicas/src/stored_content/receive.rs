@@ -66,7 +66,8 @@ impl StoredContent {
             });
             upload = pushed.await?;
         }
-        let (content, pace) = (self.clone(), self.pace_of(purpose));
+        let content = self.clone();
+        let pace = self.pace_of(purpose);
         let finish = move || {
             verify_id(content.stored(upload.finish(content.now()))?, blob)?;
             content.summarise_new(group, blob, None);
@@ -80,7 +81,8 @@ impl StoredContent {
         if request.purpose == FetchPurpose::Urgent {
             return self.open_stream(request);
         }
-        let (content, pace) = (self.clone(), self.pace_of(request.purpose));
+        let content = self.clone();
+        let pace = self.pace_of(request.purpose);
         let opened = async move {
             pace.ready().await;
             let pool = content.inner.writers.clone();
@@ -114,10 +116,12 @@ impl StoredContent {
             .ok_or(StoreError::ContentUnavailable)?;
         let reader = self.inner.store.reader(holder, &store_blob(blob), 0..u64::MAX);
         let reader = reader.map_err(|error| store_error(&error))?;
-        let (pool, pace) = (self.inner.writers.clone(), self.pace_of(purpose));
+        let pool = self.inner.writers.clone();
+        let pace = self.pace_of(purpose);
         let next = if accepts_packed { next_packed } else { next_plain };
         let chunks = try_unfold(reader, move |mut reader| {
-            let (pool, pace) = (pool.clone(), pace.clone());
+            let pool = pool.clone();
+            let pace = pace.clone();
             async move {
                 let (chunk, reader) = pool
                     .run(move || (pace.step(|| next(&mut reader)), reader))

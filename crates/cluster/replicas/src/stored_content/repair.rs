@@ -209,7 +209,8 @@ impl StoredContent {
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), StoreError> {
         let content = self.clone();
         let forget = move || {
-            let (store, _no_write) = (&content.inner.store, content.inner.pages.writing.lock());
+            let store = &content.inner.store;
+            let _no_write = content.inner.pages.writing.lock();
             let groups = [page_group(group), store_group(group)];
             let forgotten = groups.into_iter().try_for_each(|group| store.forget_group(group));
             forgotten.map_err(|error| content.change_error(&error))
@@ -257,8 +258,10 @@ impl StoredContent {
             let blob = BlobId(blob.0);
             !named.covers(blob) || named.contains(&blob) || !is_chosen(blob)
         };
-        let (store, unused_since) = (&self.inner.store, UnixSeconds(unused_since.seconds()));
-        let (mut after, mut removed) = (named.after.map(store_blob), 0);
+        let store = &self.inner.store;
+        let unused_since = UnixSeconds(unused_since.seconds());
+        let mut after = named.after.map(store_blob);
+        let mut removed = 0;
         loop {
             let _removing = self.inner.removing.lock();
             if named.arrivals.is_some_and(|seen| seen != self.arrivals(group)) {

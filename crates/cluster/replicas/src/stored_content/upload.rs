@@ -99,10 +99,8 @@ impl LocalUpload {
                 content.stored(outcome.await.unwrap_or(Err(blobstore::Error::Closed)))
             }
             Err(blobstore::Error::QueueFull | blobstore::Error::TooLarge { .. }) => {
-                let (blob, store) = (
-                    self.finish_without_summary(content).await?,
-                    content.inner.store.clone(),
-                );
+                let blob = self.finish_without_summary(content).await?;
+                let store = content.inner.store.clone();
                 let attach =
                     move || store.put_summary_blocking(store_group(group), &store_blob(blob), &summary);
                 // A summary that is not stored is computed when it is read.
@@ -115,7 +113,8 @@ impl LocalUpload {
 
     /// Like [`Self::finish`], but the summary is computed when it is first read.
     pub(super) async fn finish_without_summary(self, content: &StoredContent) -> Result<BlobId, StoreError> {
-        let (writer, now) = (content.clone(), content.now());
+        let writer = content.clone();
+        let now = content.now();
         content
             .inner
             .writers

@@ -111,7 +111,9 @@ impl Router {
     pub async fn propose(&self, subject: Subject, command: Command) -> Result<Reply, StoreError> {
         // A group header cannot be changed through the router.
         let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
-        let (subject, command, request) = (&subject, &command, self.new_request());
+        let subject = &subject;
+        let command = &command;
+        let request = self.new_request();
         self.at_leader(slot, |node| async move {
             node.propose(subject.clone(), Some(request), command.clone())
                 .await

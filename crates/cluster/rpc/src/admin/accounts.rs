@@ -140,7 +140,8 @@ impl Wire<Option<proto::Secret>> for Zeroizing<String> {
 impl Wire<proto::Account> for AccountInfo {
     fn into_wire(self) -> proto::Account {
         let account = self.account;
-        let (team, Forwarding { forward, vacation }) = (account.is_team(), self.forwarding);
+        let team = account.is_team();
+        let Forwarding { forward, vacation } = self.forwarding;
         let (state, purge_after) = match account.state {
             AccountState::Active => (proto::AccountState::Active, None),
             AccountState::Suspended => (proto::AccountState::Suspended, None),

@@ -134,7 +134,8 @@ async fn exchange(
     let caller = context.clone();
     Ok(serve_multiplexed(&context, calls, move |call| {
         // A task for each call, so that none blocks another. It is aborted when the stream ends.
-        let (number, mut task) = (call.number, JoinSet::new());
+        let number = call.number;
+        let mut task = JoinSet::new();
         let route = routes.0.get(call.method.as_str());
         let started = route.ok_or_else(|| Status::unimplemented("")).and_then(|route| {
             let handled = route.call_within(caller.clone(), call.request)?;

@@ -77,7 +77,8 @@ async fn exchange(
     let presenter = context.peer.name();
     Ok(serve_multiplexed(&context, changes, move |envelope| {
         let span = multiplexed_span(proto::mail::EXCHANGE.path, &envelope.trace);
-        let (number, change) = (envelope.number, envelope.change.unwrap_or_default());
+        let number = envelope.number;
+        let change = envelope.change.unwrap_or_default();
         let result = execute(
             Arc::clone(&node),
             Arc::clone(&presenter),

@@ -88,7 +88,9 @@ calls! {
         }
 
         async fn changes(&self, caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> Result<MailboxChanges, StoreError> {
-            let (caller, mailbox, is_whole) = (Claim::of(caller), mailbox.clone(), since == ModSeq::ZERO);
+            let caller = Claim::of(caller);
+            let mailbox = mailbox.clone();
+            let is_whole = since == ModSeq::ZERO;
             let request = encode!(ChangesRequest { caller, mailbox => encoded_mailbox, since });
             let chunks = if is_whole {
                 self.requests.call(proto::mail::CHANGES, request).await?
@@ -109,7 +111,8 @@ calls! {
             mailbox: MailboxId,
             program: SearchProgram,
         ) -> Result<SearchResult, StoreError> {
-            let (caller, is_sorted) = (Claim::of(caller), !program.order.is_empty());
+            let caller = Claim::of(caller);
+            let is_sorted = !program.order.is_empty();
             let request = encode!(SearchRequest { caller, mailbox, program => encoded_program });
             let result: SearchResult = decoded(self.untimed.call(proto::mail::SEARCH, request).await?)?;
             if is_sorted && result.order.is_empty() && !result.uids.is_empty() {

@@ -52,7 +52,8 @@ impl<S> Attempts<S> {
     where
         A: Future<Output = Result<S, RpcError>> + Send + 'static,
     {
-        let (mut earlier, mut running) = (self.take_unfinished(), Running::new());
+        let mut earlier = self.take_unfinished();
+        let mut running = Running::new();
         let connect = |address| {
             let attempt = tokio::time::timeout(ATTEMPT_TIMEOUT, connect(address));
             attempt.map(|ended| ended.unwrap_or_else(|_| Err(timed_out())))

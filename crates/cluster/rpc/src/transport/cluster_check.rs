@@ -81,7 +81,8 @@ impl OwnCluster {
     /// Returns the evidence that this process has the state of a superseded history, if there is any.
     #[must_use]
     pub fn later_takeover(&self) -> Option<Testimony> {
-        let (latest, (_, own)) = (*self.state.latest.borrow(), (self.look_up)()?);
+        let latest = *self.state.latest.borrow();
+        let (_, own) = (self.look_up)()?;
         (latest.takeover > own).then_some(latest)
     }
 

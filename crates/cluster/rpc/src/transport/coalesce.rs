@@ -86,7 +86,8 @@ impl<IO: AsyncWrite + Unpin> Coalescing<IO> {
     fn clear(&mut self) {
         self.pending.as_mut_slice().zeroize();
         self.pending.clear();
-        (self.written, self.deferred) = (0, 0);
+        self.written = 0;
+        self.deferred = 0;
     }
 }
 

@@ -184,7 +184,8 @@ impl Dialer {
             Target::Tcp(remote) => {
                 let attempts = Arc::new(Attempts::default());
                 endpoint.connect_with_connector_lazy(service_fn(move |_| {
-                    let (remote, attempts) = (remote.clone(), Arc::clone(&attempts));
+                    let remote = remote.clone();
+                    let attempts = Arc::clone(&attempts);
                     async move { remote.connect(&attempts).await.map(TokioIo::new) }
                 }))
             }

@@ -76,7 +76,8 @@ impl BodyPart {
         let (children, parameters, extension) = match part.kind() {
             PartKind::Multipart => {
                 let count = values.iter().take_while(|value| value.starts_with(b"(")).count();
-                let (mut children, mut next) = (Vec::new(), index + 1);
+                let mut children = Vec::new();
+                let mut next = index + 1;
                 while let Some(child) = values.get(children.len()).filter(|_| next < part.next()) {
                     children.push(Self::at(parts, next, child)?);
                     next = parts.get(next)?.next().max(next + 1);
@@ -95,7 +96,8 @@ impl BodyPart {
         };
         let children = children.filter(|_| !part.is_undivided(index));
         let value = |at: usize| values.get(at).copied().unwrap_or_default();
-        let (disposition, languages) = (list(value(extension)), value(extension + 1));
+        let disposition = list(value(extension));
+        let languages = value(extension + 1);
         let languages = Vec::from_iter(list(languages).into_iter().chain([languages]).filter_map(text));
         let file_name = disposition
             .get(1)
@@ -124,7 +126,8 @@ impl BodyPart {
 
     /// Returns this part and all below it, in reading order.
     pub fn all(&self) -> Vec<&Self> {
-        let (mut all, mut open) = (Vec::new(), vec![self]);
+        let mut all = Vec::new();
+        let mut open = vec![self];
         while let Some(part) = open.pop() {
             all.push(part);
             open.extend(part.children.iter().flatten().rev());
@@ -173,10 +176,8 @@ impl BodyPart {
 
 impl<'a> BodyLists<'a> {
     fn add(&mut self, parts: &'a [BodyPart], parent: &str, mut around: Surroundings) {
-        let (is_alternative, before) = (
-            parent == "multipart/alternative",
-            (self.text.len(), self.html.len()),
-        );
+        let is_alternative = parent == "multipart/alternative";
+        let before = (self.text.len(), self.html.len());
         for (position, part) in parts.iter().enumerate() {
             let media_type = part.media_type.as_str();
             if let Some(children) = &part.children {
@@ -258,7 +259,8 @@ fn text(value: &[u8]) -> Option<String> {
 fn parameter(parameters: &[u8], wanted: &str) -> Option<String> {
     let values = list(parameters);
     let parameters = values.chunks_exact(2).filter_map(|pair| {
-        let (name, value) = (string(pair.first()?)?, string(pair.last()?)?);
+        let name = string(pair.first()?)?;
+        let value = string(pair.last()?)?;
         let is_plain = !name.ends_with(b"*");
         let (name, value) = decoded_parameter(&Parameter { name, value });
         name.eq_ignore_ascii_case(wanted).then_some((is_plain, value))

@@ -46,7 +46,9 @@ impl HeaderField<'_> {
 
     /// Returns the addresses, in their groups.
     pub fn as_groups(&self) -> Vec<AddressGroup> {
-        let (mut list, mut groups, mut is_open) = (Vec::new(), Vec::<AddressGroup>::new(), false);
+        let mut list = Vec::new();
+        let mut groups = Vec::<AddressGroup>::new();
+        let mut is_open = false;
         parse_typed_addresses(self.0.body, &mut list);
         let group = |name| AddressGroup {
             name,
@@ -97,7 +99,9 @@ impl HeaderField<'_> {
 
     /// Returns the URLs in angle brackets, without white space and outside comments (RFC 2369 §2); `None` if there is none.
     pub fn as_urls(&self) -> Option<Vec<String>> {
-        let (mut urls, mut open, mut depth) = (Vec::new(), None::<String>, 0_usize);
+        let mut urls = Vec::new();
+        let mut open = None::<String>;
+        let mut depth = 0_usize;
         for character in self
             .as_raw()
             .chars()

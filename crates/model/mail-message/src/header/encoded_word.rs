@@ -10,7 +10,8 @@ use crate::text::transfer::TransferDecoder;
 /// together, because senders split multi-byte characters across words.
 pub(crate) fn decode_words(text: &[u8]) -> String {
     let mut out = Output::default();
-    let (mut plain_start, mut from) = (0, 0);
+    let mut plain_start = 0;
+    let mut from = 0;
     while let Some(found) = memchr::memmem::find(text.get(from..).unwrap_or_default(), b"=?") {
         let start = from + found;
         from = start + 2;
@@ -44,8 +45,10 @@ struct Word<'a> {
 /// `encoded-word = "=?" charset "?" encoding "?" encoded-text "?="` (RFC 2047 §2)
 fn encoded_word(text: &[u8]) -> Option<Word<'_>> {
     let mut fields = text.get(2..)?.splitn(4, |byte| *byte == b'?');
-    let (charset, encoding, encoded, behind) =
-        (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+    let charset = fields.next()?;
+    let encoding = fields.next()?;
+    let encoded = fields.next()?;
+    let behind = fields.next()?;
     let bytes = match encoding {
         [b'B' | b'b'] => transfer_decode(TransferEncoding::Base64, encoded),
         [b'Q' | b'q'] => {

@@ -87,7 +87,8 @@ fn next_parameter(lexer: &mut Lexer<'_>) -> Option<Parameter> {
         lexer.skip_cfws().ok()?;
         // Directly after a semicolon, a value without a name still counts as a parameter.
         if (is_after_semicolon || !name.is_empty()) && lexer.eat(b'=') {
-            let (name, value) = (name.to_vec(), value(name, lexer)?);
+            let value = value(name, lexer)?;
+            let name = name.to_vec();
             return Some(Parameter { name, value });
         }
         if name.is_empty() {
@@ -110,7 +111,8 @@ fn value(name: &[u8], lexer: &mut Lexer<'_>) -> Option<Vec<u8>> {
         // Skip an unclosed quote, or it would swallow the rest of the field.
         *lexer = behind_quote;
     }
-    let (mut value, len) = (Vec::new(), bare_len(name, lexer.rest()));
+    let mut value = Vec::new();
+    let len = bare_len(name, lexer.rest());
     value.extend(
         lexer
             .take(len)
@@ -188,7 +190,8 @@ impl Section {
     fn of(parameter: &Parameter) -> Option<Self> {
         const DIGITS_MAX: usize = 4;
         let star = parameter.name.iter().position(|byte| *byte == b'*')?;
-        let (base, rest) = (parameter.name.get(..star)?, parameter.name.get(star + 1..)?);
+        let base = parameter.name.get(..star)?;
+        let rest = parameter.name.get(star + 1..)?;
         let (digits, is_extended) = match rest.strip_suffix(b"*") {
             Some(digits) => (digits, true),
             None => (rest, rest.is_empty()),

@@ -15,7 +15,8 @@ const LINE_BYTES: usize = 57;
 /// elsewhere, or in an already encoded body.
 pub fn encode_binary(message: &[u8]) -> Option<Vec<u8>> {
     let summary = Summary::of(message).ok()?;
-    let (mut out, mut copied) = (Vec::with_capacity(message.len() / 2 * 3), 0);
+    let mut out = Vec::with_capacity(message.len() / 2 * 3);
+    let mut copied = 0;
     for part in summary.view().parts().iter() {
         let body = part.body().of(message);
         if part.kind() != PartKind::Leaf || !body.contains(&0) {

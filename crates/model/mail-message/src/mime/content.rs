@@ -189,7 +189,8 @@ fn disposition(body: &[u8]) -> Option<Disposition> {
     let mut kind = lexer.run(is_token).to_vec();
     // What looks like the type is the name of a parameter.
     if lexer.skip_cfws().is_ok() && lexer.peek() == Some(b'=') {
-        (kind, lexer) = (Vec::new(), start);
+        kind = Vec::new();
+        lexer = start;
     }
     let parameters = parse_parameters(&mut lexer);
     Some(Disposition { kind, parameters })

@@ -198,7 +198,8 @@ fn write_addresses(out: &mut Vec<u8>, list: &[Address]) {
 }
 
 fn write_mailbox(out: &mut Vec<u8>, mailbox: &Mailbox) {
-    let (local, domain) = (mailbox.local.as_slice(), mailbox.domain.as_slice());
+    let local = mailbox.local.as_slice();
+    let domain = mailbox.domain.as_slice();
     write_address(
         out,
         [

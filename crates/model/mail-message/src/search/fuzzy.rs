@@ -75,14 +75,16 @@ impl<'w> FuzzyMatch<'w> {
 
     /// Scans the message's header.
     pub fn header(&mut self, header: &[u8]) {
-        let (wanted, seen) = (self.wanted, &mut self.seen);
+        let wanted = self.wanted;
+        let seen = &mut self.seen;
         self.reader
             .header(header, &mut |word| wanted.record(word, seen, Seen::in_header));
     }
 
     /// Scans the fields with this name.
     pub fn fields(&mut self, header: &[u8], name: &str) {
-        let (wanted, seen) = (self.wanted, &mut self.seen);
+        let wanted = self.wanted;
+        let seen = &mut self.seen;
         self.reader.fields(header, name, &mut |word| {
             wanted.record(word, seen, Seen::in_header)
         });
@@ -90,21 +92,24 @@ impl<'w> FuzzyMatch<'w> {
 
     /// Scans the header of a part.
     pub fn part_header(&mut self, header: &[u8]) {
-        let (wanted, seen) = (self.wanted, &mut self.seen);
+        let wanted = self.wanted;
+        let seen = &mut self.seen;
         self.reader
             .header(header, &mut |word| wanted.record(word, seen, Seen::in_body));
     }
 
     /// Scans the next chunk of a part's readable text.
     pub fn text(&mut self, piece: &str) {
-        let (wanted, seen) = (self.wanted, &mut self.seen);
+        let wanted = self.wanted;
+        let seen = &mut self.seen;
         self.reader
             .text(piece, &mut |word| wanted.record(word, seen, Seen::in_body));
     }
 
     /// Ends the text of a part.
     pub fn end_text(&mut self) {
-        let (wanted, seen) = (self.wanted, &mut self.seen);
+        let wanted = self.wanted;
+        let seen = &mut self.seen;
         self.reader
             .end_text(&mut |word| wanted.record(word, seen, Seen::in_body));
     }

@@ -40,7 +40,8 @@ impl GraphicSet {
 
     /// Appends the character with this code. `lead` is ignored in a single-byte set.
     fn decode(self, lead: u8, last: u8, out: &mut String) {
-        let (high, low) = (lead | 0x80, last | 0x80);
+        let high = lead | 0x80;
+        let low = last | 0x80;
         match self {
             Self::JisRoman if last == b'\\' => out.push('\u{a5}'),
             Self::JisRoman if last == b'~' => out.push('\u{203e}'),

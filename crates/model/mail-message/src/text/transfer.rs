@@ -89,7 +89,8 @@ impl TransferDecoder {
 /// concatenate encoded chunks.
 fn base64_digit(byte: u8, (bits, count): (&mut u32, &mut u32), out: &mut Vec<u8>) {
     if byte == b'=' {
-        (*bits, *count) = (0, 0);
+        *bits = 0;
+        *count = 0;
     }
     let Some(value) = base64_value(byte) else {
         return;

@@ -31,7 +31,8 @@ impl Base64Run {
         self.has_digits = true;
         let left = self.count.checked_sub(16)?;
         self.last_unit = u16::try_from(self.bits >> left).unwrap_or(0xfffd);
-        (self.bits, self.count) = (self.bits & ((1 << left) - 1), left);
+        self.bits &= (1 << left) - 1;
+        self.count = left;
         Some(self.last_unit)
     }
 
@@ -96,7 +97,8 @@ impl Utf7 {
         let words = std::mem::take(&mut self.words);
         let is_digit = |at| words.get(at).is_some_and(|byte| base64_value(*byte).is_some());
         // `digits_end` never moves back, which keeps the lookahead linear.
-        let (mut start, mut digits_end) = (0, 0);
+        let mut start = 0;
+        let mut digits_end = 0;
         for end in std::mem::take(&mut self.word_ends) {
             if let Some(run) = self
                 .run

@@ -54,7 +54,8 @@ impl ChildLists {
                 message: ((node as usize) < messages).then_some(node),
                 depth,
             });
-            let (next, answer) = (self.next[node as usize], self.first_child[node as usize]);
+            let next = self.next[node as usize];
+            let answer = self.first_child[node as usize];
             if next != NONE {
                 open.push((next, depth));
             }

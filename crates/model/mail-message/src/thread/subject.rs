@@ -43,7 +43,8 @@ pub(super) fn join(above: &mut Vec<u32>, messages: &[Message], order: &[u32]) {
         }
     }
     for (at, subject) in subjects.into_iter().enumerate() {
-        let (thread, known) = (threads[at], &mut table[subject as usize]);
+        let thread = threads[at];
+        let known = &mut table[subject as usize];
         let other = threads[*known as usize];
         let is_joined = above[thread.top as usize] != NONE;
         if thread.subject.is_none() || thread.top == other.top || is_joined {
@@ -79,7 +80,8 @@ fn threads(above: &[u32], messages: &[Message], order: &[u32]) -> Vec<Thread> {
             _ => continue,
         };
         if !std::mem::replace(&mut is_known[top as usize], true) {
-            let (first, is_missing) = (&messages[*message as usize], top != *message);
+            let first = &messages[*message as usize];
+            let is_missing = top != *message;
             threads.push(Thread {
                 top,
                 is_missing,

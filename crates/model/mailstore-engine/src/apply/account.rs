@@ -212,7 +212,8 @@ fn add_alias(work: &mut Workspace<'_>, alias: &Address) -> Result<(), Abort> {
         return Err(Rejection::AddressTaken.into());
     }
     // The caller may have had a right to the account only in the domain that it is leaving.
-    let (domain, unsettled) = (DomainName::of(alias), work.profile.unsettled_address.as_ref());
+    let domain = DomainName::of(alias);
+    let unsettled = work.profile.unsettled_address.as_ref();
     if unsettled.is_some_and(|other| DomainName::of(other) == domain)
         && domain != DomainName::of(&work.profile.address)
     {

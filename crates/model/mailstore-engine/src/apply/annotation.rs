@@ -93,7 +93,8 @@ fn check_guest(
         if added == 0 {
             continue;
         }
-        let (mut before, mut after) = (0, added);
+        let mut before = 0;
+        let mut after = added;
         for (key, value) in stored_in(work, &key::annotations_by(mailbox, author))? {
             before += cost(&key.entry, &value);
             if !changes.contains_key(&key.entry) {

@@ -93,7 +93,8 @@ fn changed(
 }
 
 fn configure(mut domain: Domain, change: &DomainChange, time: Timestamp) -> Result<Domain, Rejection> {
-    let (policy, was_alias) = (domain.policy(), domain.settings.alias_of.is_some());
+    let policy = domain.policy();
+    let was_alias = domain.settings.alias_of.is_some();
     change.apply_to(&mut domain.settings);
     if domain.settings.alias_of.is_some() && !was_alias && domain.has_members() {
         return Err(DomainError::InUse.into());
@@ -191,7 +192,8 @@ fn count(domain: &mut Domain, old: Option<&MemberRow>, new: Option<&MemberRow>) 
     };
     let teams = |row: Option<&MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
     domain.teams = domain.teams.saturating_sub(teams(old)).saturating_add(teams(new));
-    let (old, new) = (amounts(old), amounts(new));
+    let old = amounts(old);
+    let new = amounts(new);
     domain.accounts = domain.accounts.saturating_sub(old.0).saturating_add(new.0);
     domain.unlimited_accounts = domain
         .unlimited_accounts

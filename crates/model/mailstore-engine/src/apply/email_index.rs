@@ -93,7 +93,8 @@ fn change_emails(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(), T
 fn append(work: &mut Workspace<'_>, header: &mut IndexHeader, changes: &[Change]) {
     let first = header.version;
     for (change, number) in changes.iter().zip((first.0..).map(State)) {
-        (header.version, *header.states.of_mut(change.of)) = (number, number);
+        header.version = number;
+        *header.states.of_mut(change.of) = number;
         if (change.of, change.kind) == (ObjectType::Email, ChangeKind::Created) {
             header.states.delivery = number;
         }
@@ -108,10 +109,8 @@ fn append(work: &mut Workspace<'_>, header: &mut IndexHeader, changes: &[Change]
 }
 
 fn trim(work: &mut Workspace<'_>, header: &mut IndexHeader) -> Result<(), TableError> {
-    let (oldest, mut trimmed) = (
-        state_at(super::retention::expiry_time(work).before(LOG_RETENTION)),
-        Vec::new(),
-    );
+    let oldest = state_at(super::retention::expiry_time(work).before(LOG_RETENTION));
+    let mut trimmed = Vec::new();
     read::each_change_row(work.stored(), State::default(), &mut |changes| {
         let last = changes.last().map_or(State::default(), |(number, _)| *number);
         if last >= oldest && header.changes <= LOG_CHANGES_MAX {

@@ -110,7 +110,8 @@ impl Workspace<'_> {
     /// longer get the exact set.
     fn trim_log(&mut self, id: MailboxId, newest: ModSeq) -> Result<(), Abort> {
         let row = self.mailbox(id)?;
-        let (mut rows, mut ranges) = (row.log_rows, row.log_ranges);
+        let mut rows = row.log_rows;
+        let mut ranges = row.log_ranges;
         let mut floor = None;
         let mut failed: Result<(), TableError> = Ok(());
         let log = key::expunge_log_after(id, ModSeq::ZERO);
@@ -130,12 +131,15 @@ impl Workspace<'_> {
         if is_full(rows, ranges) {
             // The new row alone exceeds the limit.
             self.delete(key::expunge_log(id, newest));
-            (rows, ranges, floor) = (0, 0, Some(newest));
+            rows = 0;
+            ranges = 0;
+            floor = Some(newest);
         }
         if let Some(floor) = floor {
             self.delete_range(key::expunge_log(id, ModSeq::ZERO)..key::expunge_log(id, ModSeq(floor.0 + 1)));
             let row = self.mailbox_mut(id)?;
-            (row.log_rows, row.log_ranges) = (rows, ranges);
+            row.log_rows = rows;
+            row.log_ranges = ranges;
             row.mailbox.expunge_floor = row.mailbox.expunge_floor.max(floor);
         }
         Ok(())

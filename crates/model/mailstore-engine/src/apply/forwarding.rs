@@ -55,7 +55,8 @@ fn change(
     marks: &mut AccountMarks,
     command: &ForwardingCommand,
 ) -> Result<(), Rejection> {
-    let (forward, is_team) = (&mut forwarding.forward, marks.has(AccountMarks::TEAM));
+    let forward = &mut forwarding.forward;
+    let is_team = marks.has(AccountMarks::TEAM);
     match command {
         ForwardingCommand::SetForward(_)
         | ForwardingCommand::ChangeForward { .. }

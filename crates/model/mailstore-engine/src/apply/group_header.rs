@@ -70,7 +70,8 @@ fn after(before: Option<SlotState>, move_id: MoveId, step: SlotStep) -> Option<S
     if newest > move_id {
         return None;
     }
-    let (is_new, repeated) = (newest < move_id, newest == move_id);
+    let is_new = newest < move_id;
+    let repeated = newest == move_id;
     match (step, before) {
         (SlotStep::Accept { from }, None) => Some(Arriving { move_id, from }),
         (SlotStep::Accept { from }, Some(Released { .. })) if is_new => Some(Arriving { move_id, from }),

@@ -47,7 +47,8 @@ pub(super) fn record(
     if items.is_empty() && !is_pruning(command) {
         return Ok(());
     }
-    let (now, mut stored) = (work.counters.log_time, read::history_rings(work.stored())?);
+    let now = work.counters.log_time;
+    let mut stored = read::history_rings(work.stored())?;
     if work.erases_history || (retention.is_zero() && (stored.is_some() || is_pruning(command))) {
         work.delete_range(key::all_history());
         stored = None;
@@ -68,7 +69,8 @@ pub(super) fn record(
         prune(work, ring, bounds, horizon, new.len() as u64)?;
         let may_merge = new.len() == 1;
         for mut item in new {
-            (item.time, item.until) = (now.0, now.0);
+            item.time = now.0;
+            item.until = now.0;
             item.actor = policy.attribution.as_ref().and_then(|by| by.actor.clone());
             read::name_app_password(work.stored(), &mut item)?;
             if !(may_merge && merge(work, ring, bounds, &item)?) {

@@ -106,7 +106,8 @@ fn adopt_special_uses(work: &mut Workspace<'_>, id: MailboxId, uses: SpecialUse)
             continue;
         }
         if was_never_used(row) {
-            let (name, left) = (row.mailbox.name.clone(), row.mailbox.special_use.0 & !common);
+            let name = row.mailbox.name.clone();
+            let left = row.mailbox.special_use.0 & !common;
             annotation::set_special_use(work, other, SpecialUse(left))?;
             mailbox::subscribe(work, &name, false)?;
         } else {
@@ -261,7 +262,8 @@ fn assign_uids<'m>(
 
 /// Records these UIDs as imported, and returns those that were not recorded before.
 fn record_imported(work: &mut Workspace<'_>, id: MailboxId, uids: &UidSet) -> Result<UidSet, Abort> {
-    let (mut new, mut rest) = (UidSet::new(), uids.clone());
+    let mut new = UidSet::new();
+    let mut rest = uids.clone();
     while let Some(first) = rest.first() {
         let (key, last) = key::imported(id, first);
         let mut known = UidSet::new();
@@ -300,7 +302,8 @@ fn apply_changes(
     }
     virtual_mailbox::check_real(work, id)?;
     let row = work.mailbox(id)?;
-    let (is_import_only, imports) = (is_import_only(row), row.imports.clone());
+    let is_import_only = is_import_only(row);
+    let imports = row.imports.clone();
     let local = |(uid, flags): &(Uid, NamedFlags)| Some((imports.local(*uid)?, flags.clone()));
     let wanted: BTreeMap<Uid, NamedFlags> = flags.iter().filter_map(local).collect();
     set_flags(work, id, &wanted)?;

@@ -102,7 +102,8 @@ fn add_all<'k>(
     system: FlagBits,
     keywords: impl Iterator<Item = &'k Keyword>,
 ) -> Result<(FlagBits, u32), Abort> {
-    let (mut bits, mut dropped) = (system_bits(system), 0);
+    let mut bits = system_bits(system);
+    let mut dropped = 0;
     for keyword in keywords {
         match add(work, id, keyword)? {
             Some(index) => {

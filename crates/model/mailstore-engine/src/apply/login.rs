@@ -42,7 +42,9 @@ pub(super) fn switch(
     is_by_customer: bool,
 ) -> Result<(), Abort> {
     let mut rules = read::login_rules(work.stored())?;
-    let (allowed, on, off) = (rules.protocols.bits(), switch.on.bits(), switch.off.bits());
+    let allowed = rules.protocols.bits();
+    let on = switch.on.bits();
+    let off = switch.off.bits();
     let marks = &mut work.profile.marks;
     if is_by_customer && on & !allowed & !marks.protocols_of_customer().bits() != 0 {
         return Err(Rejection::from(BorderError::ImposedBySite).into());

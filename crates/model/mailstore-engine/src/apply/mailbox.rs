@@ -169,7 +169,8 @@ pub(super) fn renew_uid_validity(work: &mut Workspace<'_>) -> Result<(), Abort> 
     for id in stored_mailboxes(work)? {
         let uid_validity = next_uid_validity(&mut work.counters)?;
         let mailbox = &mut work.mailbox_mut(id)?.mailbox;
-        (mailbox.uid_validity, mailbox.highest_modseq) = (uid_validity, modseq);
+        mailbox.uid_validity = uid_validity;
+        mailbox.highest_modseq = modseq;
         work.notify(WorkEvent::Mailbox(id));
     }
     work.delete_range(key::access_keys());

@@ -87,7 +87,8 @@ impl Workspace<'_> {
         id: MailboxId,
         uids: &UidSet,
     ) -> Result<Vec<MessageState>, TableError> {
-        let (mut states, mut blocks) = (Vec::new(), Vec::new());
+        let mut states = Vec::new();
+        let mut blocks = Vec::new();
         self.scan_hot(id, uids, &mut |block, found| {
             let named = |state: &&MessageState| uids.contains(state.uid);
             states.extend(found.states.iter().filter(named));
@@ -199,7 +200,8 @@ impl Workspace<'_> {
     ) -> Result<(), Abort> {
         let now = self.counters.log_time;
         let mailbox = &mut self.mailbox_mut(id)?.mailbox;
-        let (mut states, mut records) = (Vec::new(), Vec::new());
+        let mut states = Vec::new();
+        let mut records = Vec::new();
         for (uid, message) in messages {
             let Incoming { flags, size, .. } = message;
             states.push(MessageState { uid, flags, modseq });

@@ -95,8 +95,10 @@ fn renumber(work: &mut Workspace<'_>) -> Result<(), Abort> {
     }
     work.profile.marks.set(AccountMarks::NEEDS_RENUMBERING, false);
     // No mail has changed, so the webhook is only told to read the account again.
-    (work.is_discarding, work.journal.kinds) = (true, Default::default());
-    let (modseq, mut room) = (work.next_modseq()?, COMMAND_MESSAGES_MAX);
+    work.is_discarding = true;
+    work.journal.kinds = Default::default();
+    let modseq = work.next_modseq()?;
+    let mut room = COMMAND_MESSAGES_MAX;
     for id in mailbox::stored_mailboxes(work)? {
         let mailbox = &work.mailbox(id)?.mailbox;
         let count = mailbox.messages as usize;
@@ -117,10 +119,8 @@ fn renumber(work: &mut Workspace<'_>) -> Result<(), Abort> {
 fn renumber_mailbox(work: &mut Workspace<'_>, id: MailboxId, modseq: ModSeq) -> Result<(), Abort> {
     let states = work.select_to_change(id, &UidSet::range(Uid::MIN, Uid::MAX))?;
     transfer::check_not_in_transfer(work, id, &states)?;
-    let (records, old) = (
-        work.records(id, &states)?,
-        states.iter().map(|state| state.uid).collect(),
-    );
+    let records = work.records(id, &states)?;
+    let old = states.iter().map(|state| state.uid).collect();
     let mut stored = read::uidls(work.stored(), id, &old)?;
     let recent = work.mailbox(id)?.mailbox.recent;
     let (first, last) = work.allocate_uids(id, states.len())?;
@@ -152,7 +152,8 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
     // No session is left that could read these.
     work.delete_range(key::all_expunged());
     work.delete_range(key::all_expiries());
-    (work.counters.expunged_records, work.counters.expunged_oldest) = (0, None);
+    work.counters.expunged_records = 0;
+    work.counters.expunged_oldest = None;
     let mut times = BTreeSet::new();
     let mut keys = BTreeSet::new();
     for (mailbox, uids) in found {

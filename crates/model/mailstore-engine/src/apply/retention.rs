@@ -49,7 +49,8 @@ fn prune_requests(work: &mut Workspace<'_>, time: Timestamp) -> Result<(), Table
         return Ok(());
     };
     let mut expired = Vec::new();
-    let (mut oldest, mut pruned) = (None, work.counters.requests_floor);
+    let mut oldest = None;
+    let mut pruned = work.counters.requests_floor;
     let mut failed: Result<(), DecodeError> = Ok(());
     let range = key::all_requests();
     work.stored().scan(&range.start, &range.end, &mut |key, _| {

@@ -52,7 +52,8 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
         &mut grant.rights
     };
     *changed = changed.without(change.removed).with(change.added);
-    let (shared, shares) = (before.rights != Rights::NONE, grant.rights != Rights::NONE);
+    let shared = before.rights != Rights::NONE;
+    let shares = grant.rights != Rights::NONE;
     if shares || grant.denied != Rights::NONE {
         grants.insert(known.unwrap_or(grants.len()), grant);
     }

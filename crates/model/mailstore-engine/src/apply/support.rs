@@ -99,8 +99,11 @@ fn secure(
 /// Removes the queued mail, and stores each message of which it has the only copy. An entry without a fallback does not say whether it
 /// has, so the leader removes it afterwards.
 fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
-    let (rows, now) = (work.stored(), work.counters.log_time);
-    let (mut after, mut keys, mut messages) = (None, BTreeSet::new(), Vec::new());
+    let rows = work.stored();
+    let now = work.counters.log_time;
+    let mut after = None;
+    let mut keys = BTreeSet::new();
+    let mut messages = Vec::new();
     while let Some(queued) = read::outgoing_after(rows, after, 1)?.pop() {
         after = Some(queued.number);
         let Some(fallback) = &queued.mail.fallback else {

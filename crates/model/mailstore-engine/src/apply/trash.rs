@@ -23,7 +23,9 @@ pub(super) fn charge(
     added: QuotaUsage,
     allowance: QuotaUsage,
 ) -> Result<(), Rejection> {
-    let (limits, usage, overdraft) = (work.limits(), work.counters.usage, work.counters.overdraft);
+    let limits = work.limits();
+    let usage = work.counters.usage;
+    let overdraft = work.counters.overdraft;
     let bytes = Resource {
         used: usage.storage_bytes,
         overdraft: overdraft.storage_bytes,

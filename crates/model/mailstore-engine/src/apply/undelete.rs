@@ -189,7 +189,8 @@ fn retain_messages(
     let modseq = work.counters.modseq;
     ensure_mailbox(work, modseq)?;
     show(work, self_service.mailbox.as_ref())?;
-    let (mut incoming, mut locations) = (Vec::new(), Vec::new());
+    let mut incoming = Vec::new();
+    let mut locations = Vec::new();
     let mut new_drafts = QuotaUsage::default();
     for some in pending_deletions {
         for (flags, record) in &some.messages {

@@ -84,7 +84,8 @@ fn stored(work: &Workspace<'_>, id: MailboxId) -> Result<Option<VirtualMailboxRo
 
 /// Counts the virtual mailboxes of the account.
 fn count(work: &Workspace<'_>) -> Result<usize, TableError> {
-    let (range, mut count) = (key::virtual_mailboxes(), 0);
+    let range = key::virtual_mailboxes();
+    let mut count = 0;
     work.stored().scan(&range.start, &range.end, &mut |_, _| {
         count += 1;
         true
@@ -213,7 +214,8 @@ fn mailbox_exists(work: &Workspace<'_>, mailbox: MailboxId) -> Result<bool, Tabl
 /// Returns the shown messages whose source message has `\Deleted`.
 pub(super) fn deleted(work: &mut Workspace<'_>, id: MailboxId) -> Result<UidSet, Abort> {
     let sources = stored(work, id)?.map(|row| row.sources).unwrap_or_default();
-    let (mut links, mut deleted) = (SourceRefs::of(id), BTreeSet::new());
+    let mut links = SourceRefs::of(id);
+    let mut deleted = BTreeSet::new();
     for mailbox in sources {
         if !mailbox_exists(work, mailbox)? || work.mailbox(mailbox)?.mailbox.deleted == 0 {
             continue;
@@ -264,7 +266,8 @@ pub(super) fn apply_refresh(work: &mut Workspace<'_>, result: &RefreshResult) ->
     let Some(mut row) = row else {
         return Ok(Reply::Done);
     };
-    let (mut links, mut delta) = (SourceRefs::of(id), Delta::default());
+    let mut links = SourceRefs::of(id);
+    let mut delta = Delta::default();
     for left in row.sources.difference(&result.sources) {
         let all = UidSet::range(Uid::MIN, Uid::MAX);
         let shown = read::shown_of(work.stored(), (id, *left), &all)?;
@@ -316,7 +319,8 @@ impl Delta {
         links: &mut SourceRefs,
         found: &SourceDelta,
     ) -> Result<(), Abort> {
-        let (id, mailbox) = (links.mailbox, found.mailbox);
+        let id = links.mailbox;
+        let mailbox = found.mailbox;
         let location = |uid| MessageLocation { mailbox, uid };
         for (uid, state) in existing(work, id, (mailbox, &found.added))? {
             if links.shown(work, location(uid))?.is_none() {

@@ -81,7 +81,8 @@ impl Presence {
 pub(crate) fn runs(uids: &UidSet) -> Vec<(u32, u32)> {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for (first, last) in uids.ranges() {
-        let (first, last) = (of(first), of(last));
+        let first = of(first);
+        let last = of(last);
         match runs.last_mut() {
             Some(run) if first <= run.1.saturating_add(SCAN_GAP) => run.1 = last,
             _ => runs.push((first, last)),

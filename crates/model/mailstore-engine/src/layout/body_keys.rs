@@ -19,7 +19,8 @@ pub(crate) fn encode(keys: &[BodyKey]) -> Bytes {
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<Vec<BodyKey>, DecodeError> {
-    let (mut reader, mut keys) = (Reader::new(VERSION, bytes)?, Vec::new());
+    let mut reader = Reader::new(VERSION, bytes)?;
+    let mut keys = Vec::new();
     while !reader.is_empty() {
         keys.push(BodyKey {
             number: BodyKeyNumber::after(keys.last()),

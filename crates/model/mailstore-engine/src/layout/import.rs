@@ -150,7 +150,8 @@ impl ImportReservations {
         let can_grow = newest.is_some_and(|span| span.source == self.source && next <= span.end());
         if !can_grow {
             let first = self.own().next_back().map_or(Uid::MIN, UidSpan::source_end);
-            let (source, local) = (self.source, next.max(self.end()));
+            let source = self.source;
+            let local = next.max(self.end());
             self.spans.push(UidSpan {
                 source,
                 first,

@@ -83,7 +83,8 @@ impl RefBlock {
     pub(crate) fn decode(block: u32, bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(VERSION, bytes)?;
         let presence = Presence::read(&mut reader)?;
-        let (mut links, mut before) = (BTreeMap::new(), 0_i64);
+        let mut links = BTreeMap::new();
+        let mut before = 0_i64;
         for uid in presence.uids(block) {
             let mailbox = MailboxId(reader.number32()?);
             before = before.checked_add(reader.signed()?).ok_or(INVALID)?;

@@ -186,7 +186,8 @@ pub fn check_append(
     if mailbox == MailboxId::DELETED || rows.get(&key::virtual_mailbox(mailbox))?.is_some() {
         return Ok(Err(Rejection::VirtualMailbox));
     }
-    let (limits, usage) = (profile.limits, counters.usage);
+    let limits = profile.limits;
+    let usage = counters.usage;
     let storage = usage.storage_bytes.saturating_add(size);
     if limits.storage_bytes.is_some_and(|limit| storage > limit)
         || limits.messages.is_some_and(|limit| usage.messages >= limit)

@@ -34,7 +34,8 @@ pub fn annotations(
     if let (Some(mailbox), EntryDepth::Entry) = (scope, query.depth) {
         for entry in &query.entries {
             if let Some(row) = rows.get(&key::annotation(mailbox, user, entry))? {
-                let (entry, value) = (entry.clone(), raw_value::decode(&row)?);
+                let entry = entry.clone();
+                let value = raw_value::decode(&row)?;
                 found.push(Annotation {
                     mailbox,
                     entry,

@@ -132,7 +132,8 @@ pub fn mailbox_summary(
 /// Finds the sequence number of the first unseen message. Scans backwards from the newest, because old messages are
 /// usually seen.
 fn first_unseen(rows: &dyn ReadRows, mailbox: &Mailbox) -> Result<Option<u32>, ReadError> {
-    let (mut number, mut unseen) = (mailbox.messages, mailbox.unseen);
+    let mut number = mailbox.messages;
+    let mut unseen = mailbox.unseen;
     let newest = block::of(mailbox.uid_next.unwrap_or(Uid::MAX));
     let mut blocks_left = SUMMARY_BLOCKS_MAX;
     for block in (0..=newest).rev().take(SUMMARY_PROBES_MAX) {

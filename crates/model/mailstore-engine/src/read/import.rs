@@ -81,7 +81,8 @@ pub(crate) fn origins_of(
     rows: &dyn ReadRows,
     mailbox: Option<MailboxId>,
 ) -> Result<Vec<OriginRecord>, ReadError> {
-    let (mut records, mut current) = (Vec::<OriginRecord>::new(), None);
+    let mut records = Vec::<OriginRecord>::new();
+    let mut current = None;
     scan(rows, &key::import_origins(mailbox), &mut |key, row| {
         let (id, origin, is_map) = key::origin_in(key)?;
         if !is_map {
@@ -133,7 +134,8 @@ pub(crate) fn is_in_use(rows: &dyn ReadRows) -> Result<bool, ReadError> {
 
 /// Returns whether anything other than an import has added, changed or removed a message of the mailbox.
 pub(crate) fn is_mailbox_in_use(rows: &dyn ReadRows, row: &MailboxRow) -> Result<bool, ReadError> {
-    let (mailbox, since) = (&row.mailbox, row.imports.last_import_modseq);
+    let mailbox = &row.mailbox;
+    let since = row.imports.last_import_modseq;
     if mailbox.is_virtual || mailbox.uid_next == Some(Uid::MIN) || since == mailbox.highest_modseq {
         return Ok(false);
     }

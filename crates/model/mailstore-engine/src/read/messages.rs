@@ -65,7 +65,8 @@ pub fn with_records(
     visit: &mut dyn FnMut(&MessageState, MessageRecord),
 ) -> Result<(), ReadError> {
     let uids: UidSet = messages.iter().map(|message| message.uid).collect();
-    let (mut rest, mut absent) = (messages.iter().peekable(), UidSet::new());
+    let mut rest = messages.iter().peekable();
+    let mut absent = UidSet::new();
     for (first, last) in block::runs(&uids) {
         scan(
             rows,

@@ -137,7 +137,8 @@ impl ReadRows for ChangedMessages<'_> {
 /// # Errors
 /// If the tables cannot be read.
 pub fn offloaded_since(rows: &dyn ReadRows, since: Timestamp) -> Result<Vec<BlobId>, ReadError> {
-    let (mut names, mut blobs) = (BTreeSet::new(), Vec::new());
+    let mut names = BTreeSet::new();
+    let mut blobs = Vec::new();
     for pack in packs(rows)? {
         if let (PackState::Live(contents), true) = (pack.state, pack.since > since) {
             names.extend(contents.bodies.iter().map(|body| body.name));
@@ -225,7 +226,8 @@ pub fn offload_candidates(rows: &dyn ReadRows, before: Timestamp) -> Result<Vec<
             [SpecialUse::TRASH, SpecialUse::JUNK].map(|role| mailbox.special_use.contains(role));
         !mailbox.is_virtual && mailbox.id != MailboxId::DELETED && !is_discarded.contains(&true)
     });
-    let (mut taken, mut candidates) = (packed_bodies(rows, &mut |_| {})?, Vec::new());
+    let mut taken = packed_bodies(rows, &mut |_| {})?;
+    let mut candidates = Vec::new();
     for mailbox in mailboxes {
         first_messages(rows, mailbox.id, &mut |record| {
             let is_old = i128::from(record.internal_date.seconds) * 1000 < i128::from(before.0);

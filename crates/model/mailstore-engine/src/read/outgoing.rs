@@ -104,7 +104,8 @@ pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, Read
         let row = rows.get(&key::outgoing(number))?;
         let next = entry(rows, &row.ok_or(DecodeError::Missing("outgoing queue entry"))?)?;
         if !next.awaits_release() {
-            let (oldest, waiting) = (next.mail.earliest(next.created), outgoing_count(rows)?);
+            let oldest = next.mail.earliest(next.created);
+            let waiting = outgoing_count(rows)?;
             return Ok(Some(OutgoingQueue {
                 next,
                 waiting,

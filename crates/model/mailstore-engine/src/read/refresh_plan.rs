@@ -77,7 +77,8 @@ impl RefreshPlan {
             .iter()
             .map(|source_changes| source_changes.messages.len())
             .sum();
-        let (kind, has_changes) = (self.kind, self.has_changes());
+        let kind = self.kind;
+        let has_changes = self.has_changes();
         let holds = |(source_changes, matching): (&SourceChanges, &UidSet)| {
             !source_changes.held.difference(matching).is_empty()
         };

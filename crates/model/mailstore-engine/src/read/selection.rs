@@ -207,7 +207,8 @@ pub fn lost(
     {
         lost.extend(row.messages.intersection(&wanted).iter());
     }
-    let (mailboxes, origins) = (mailboxes(rows)?, origins(rows, &wanted)?);
+    let mailboxes = mailboxes(rows)?;
+    let origins = origins(rows, &wanted)?;
     let trash = mailboxes
         .iter()
         .find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));

@@ -62,7 +62,8 @@ pub fn refresh_plan(
     }
     let compared = if is_full_refresh { ModSeq::ZERO } else { since };
     let tree = mailbox_tree(rows)?;
-    let (mut source_changes, mut sources) = (Vec::new(), BTreeSet::new());
+    let mut source_changes = Vec::new();
+    let mut sources = BTreeSet::new();
     for source in row.search.sources(&tree) {
         let since = if row.sources.contains(&source.id) {
             compared

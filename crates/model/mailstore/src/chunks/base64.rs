@@ -93,7 +93,8 @@ pub(super) fn unpack(mut packed: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
 }
 
 fn section<'a>(packed: &mut &'a [u8], bytes_max: usize) -> Option<Cow<'a, [u8]>> {
-    let (is_compressed, length) = (packed.try_get_u8().ok()? == 1, packed.try_get_u32_le().ok()?);
+    let is_compressed = packed.try_get_u8().ok()? == 1;
+    let length = packed.try_get_u32_le().ok()?;
     let bytes = packed.split_off(..usize::try_from(length).ok()?)?;
     if is_compressed {
         zstd::decompress(bytes, bytes_max).map(Cow::Owned)
@@ -105,10 +106,15 @@ fn section<'a>(packed: &mut &'a [u8], bytes_max: usize) -> Option<Cow<'a, [u8]>>
 impl Parts<'_> {
     /// Splits a chunk, in time linear in its length.
     fn of(raw: &[u8]) -> Option<Self> {
-        let (mut runs, mut data, mut block) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut texts, mut text_start, mut at) = (Vec::new(), 0, 0);
+        let mut runs = Vec::new();
+        let mut data = Vec::new();
+        let mut block = Vec::new();
+        let mut texts = Vec::new();
+        let mut text_start = 0;
+        let mut at = 0;
         while let Some(end) = memchr::memchr(b'\n', raw.get(at..)?) {
-            let (rest, width) = (raw.get(at..)?, end.saturating_sub(1));
+            let rest = raw.get(at..)?;
+            let width = end.saturating_sub(1);
             let is_candidate =
                 width >= WIDTH_MIN && width % 4 == 0 && rest.get(..width)?.iter().all(is_symbol);
             let lines = if is_candidate {
@@ -140,7 +146,8 @@ impl Parts<'_> {
 
     /// Returns the original bytes; `None` if the parts do not fit together, or make more than `bytes_max`.
     fn join(&self, bytes_max: usize) -> Option<Vec<u8>> {
-        let (mut text, mut data) = (&*self.text, &*self.data);
+        let mut text = &*self.text;
+        let mut data = &*self.data;
         let encoded = self
             .runs
             .iter()
@@ -154,7 +161,8 @@ impl Parts<'_> {
         {
             return None;
         }
-        let (mut raw, mut block) = (Vec::with_capacity(length), Vec::new());
+        let mut raw = Vec::with_capacity(length);
+        let mut block = Vec::new();
         for run in &self.runs {
             raw.extend_from_slice(text.split_off(..run.text_before)?);
             let line_bytes = run.width / 4 * 3;
@@ -222,7 +230,8 @@ fn is_uneven(data: &[u8]) -> bool {
         .step_by(step)
         .flatten()
         .take(SAMPLE_BYTES);
-    let (mut counts, mut equal_pairs) = ([0; 256], 0);
+    let mut counts = [0; 256];
+    let mut equal_pairs = 0;
     for byte in sample {
         if let Some(count) = counts.get_mut(usize::from(*byte)) {
             equal_pairs += *count;

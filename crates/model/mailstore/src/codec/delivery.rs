@@ -64,7 +64,8 @@ impl TryFrom<proto::Fallback> for Fallback {
 
     fn try_from(fallback: proto::Fallback) -> Result<Self, DecodeError> {
         let script = |name: String| ScriptName::parse(&name).ok_or(DecodeError::Invalid("script name"));
-        let (script, line) = (fallback.script.map(script).transpose()?, fallback.line);
+        let script = fallback.script.map(script).transpose()?;
+        let line = fallback.line;
         Ok(Self {
             source: script.map(|script| ScriptLine { script, line }),
             copy: optional(fallback.copy)?,

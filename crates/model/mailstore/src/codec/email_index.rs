@@ -45,7 +45,8 @@ impl TryFrom<proto::IndexUpdate> for IndexUpdate {
                 thread: ThreadId(fixed(&email.thread, "thread id")?),
                 has_attachment: email.has_attachment,
             };
-            let (id, digest) = (EmailId(fixed(&email.id, "email id")?), email.digest);
+            let id = EmailId(fixed(&email.id, "email id")?);
+            let digest = email.digest;
             Ok(IndexedEmail { id, stamp, digest })
         });
         let mailboxes = wire.mailboxes.iter().map(|mailbox| IndexedMailbox {

@@ -286,7 +286,8 @@ impl From<&Event> for proto::Event {
                 mailbox,
                 modseq,
             } => {
-                let (mailbox, modseq) = (mailbox.0, modseq.0);
+                let mailbox = mailbox.0;
+                let modseq = modseq.0;
                 (
                     account,
                     Kind::MailboxChanged(proto::MailboxChanged { mailbox, modseq }),

@@ -316,7 +316,9 @@ impl From<&SaslOutcome> for proto::SaslOutcome {
             }),
             SaslOutcome::Failure(failure) => {
                 let parts = FailureParts::from(*failure);
-                (limit, token_fault, rule) = (parts.limit, parts.token_fault, parts.rule);
+                limit = parts.limit;
+                token_fault = parts.token_fault;
+                rule = parts.rule;
                 Kind::Failure(parts.failure.into())
             }
             SaslOutcome::Handoff {

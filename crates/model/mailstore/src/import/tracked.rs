@@ -119,9 +119,8 @@ impl UidRun {
     /// When they contain an invalid UID, or more than `max` UIDs.
     pub fn expand(runs: impl IntoIterator<Item = Self>, max: usize) -> Result<UidMap, DecodeError> {
         const INVALID: DecodeError = DecodeError::Invalid("UID map");
-        let (mut pairs, uid) = (Vec::new(), |first: u32, step| {
-            first.checked_add(step).and_then(Uid::new)
-        });
+        let mut pairs = Vec::new();
+        let uid = |first: u32, step| first.checked_add(step).and_then(Uid::new);
         for run in runs {
             if run.count as usize > max - pairs.len() {
                 return Err(INVALID);

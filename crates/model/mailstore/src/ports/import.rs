@@ -47,7 +47,9 @@ impl fmt::Debug for MessageWithContent {
 /// Splits messages into batches that each fit in one command with inline content. Returns at least one batch.
 #[must_use]
 pub fn in_batches(messages: Vec<MessageWithContent>) -> Vec<Vec<MessageWithContent>> {
-    let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for message in messages {
         let size = message.content.len() as u64;
         let is_full = batch.len() >= IMPORT_MESSAGES_MAX || bytes + size > INLINE_TOTAL_BYTES_MAX;

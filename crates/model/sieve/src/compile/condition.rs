@@ -60,7 +60,8 @@ impl Compiler<'_> {
 
     /// Compiles tests of state outside the message.
     fn external_test(&mut self, node: &Node) -> Result<TestKind, Diagnostic> {
-        let (name, at) = (&*node.name, node.span.start);
+        let name = &*node.name;
+        let at = node.span.start;
         let extension = match name {
             "environment" => Extension::Environment,
             "mailboxexists" => Extension::Mailbox,
@@ -447,7 +448,8 @@ fn scope(arguments: &Arguments<'_>) -> Result<Scope, Diagnostic> {
 }
 
 fn envelope_item(name: &str) -> Option<(EnvelopeItem, Extension)> {
-    let (dsn, deliverby) = (Extension::EnvelopeDsn, Extension::EnvelopeDeliverby);
+    let dsn = Extension::EnvelopeDsn;
+    let deliverby = Extension::EnvelopeDeliverby;
     Some(match name.to_ascii_lowercase().as_str() {
         "from" => (EnvelopeItem::From, Extension::Envelope),
         "to" => (EnvelopeItem::To, Extension::Envelope),

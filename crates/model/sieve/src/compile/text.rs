@@ -14,7 +14,9 @@ impl Compiler<'_> {
         if !self.enabled.has(Extension::Variables) {
             return Ok(Text::Constant(bytes.into()));
         }
-        let (mut pieces, mut plain, mut rest) = (Vec::new(), Vec::new(), bytes.as_slice());
+        let mut pieces = Vec::new();
+        let mut plain = Vec::new();
+        let mut rest = bytes.as_slice();
         while let Some(start) = memchr::memmem::find(rest, b"${") {
             let (before, reference) = rest.split_at(start);
             plain.extend_from_slice(before);

@@ -30,7 +30,9 @@ pub(crate) fn outbound(text: &[u8]) -> Option<NamedAddress> {
 /// `mailbox-list = mailbox *("," mailbox)` (RFC 5322 §3.4)
 pub(crate) fn mailbox_list(text: &[u8]) -> Option<Vec<NamedAddress>> {
     let mut addresses = Vec::new();
-    let (mut start, mut is_quoted, mut is_escaped) = (0, false, false);
+    let mut start = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (at, byte) in text.iter().enumerate() {
         match byte {
             _ if is_escaped => is_escaped = false,

@@ -38,7 +38,8 @@ impl<U: Copy + Eq> Glob<U> {
     /// Parses a pattern; `special` holds the units for `\`, `*` and `?`.
     pub fn new(pattern: &[U], special: &[U]) -> Self {
         let [backslash, star, question_mark] = [0, 1, 2].map(|at| special.get(at));
-        let (mut texts, mut text) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut text = Vec::new();
         let mut units = pattern.iter();
         while let Some(unit) = units.next() {
             if Some(unit) == backslash {

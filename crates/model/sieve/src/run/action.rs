@@ -114,7 +114,8 @@ impl Run<'_, '_> {
     }
 
     fn fileinto(&mut self, mailbox: &Mailbox, copy: bool) -> Result<(), Halt> {
-        let (choice, flags) = (self.choice(mailbox)?, self.flags_or_set(mailbox.flags.as_ref())?);
+        let choice = self.choice(mailbox)?;
+        let flags = self.flags_or_set(mailbox.flags.as_ref())?;
         self.trace_value(choice.name.as_bytes());
         let store = Store {
             target: Target::Mailbox(choice),
@@ -175,10 +176,8 @@ impl Run<'_, '_> {
             vec![text.into_owned()]
         };
         let by = self.redirect_by(redirect)?;
-        let (notify, ret) = (
-            self.some_text(redirect.notify.as_ref())?,
-            self.some_text(redirect.ret.as_ref())?,
-        );
+        let notify = self.some_text(redirect.notify.as_ref())?;
+        let ret = self.some_text(redirect.ret.as_ref())?;
         check_dsn(notify.as_deref(), ret.as_deref())?;
         // An enclosed message is redirected as it was before `enclose` (RFC 5703 §6).
         let message = match &self.unenclosed {

@@ -112,7 +112,8 @@ pub(crate) fn zone_minutes(zone: &[u8]) -> Option<i16> {
         .filter(|_| is_number)?
         .parse()
         .ok()?;
-    let (hours, minutes) = (number / 100, number % 100);
+    let hours = number / 100;
+    let minutes = number % 100;
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
 }
 

@@ -15,7 +15,8 @@ const PROTECTED: [&str; 4] = ["received", "auto-submitted", "original-subject", 
 impl Run<'_, '_> {
     /// RFC 5293 §4
     pub(super) fn add_header(&mut self, name: &Text, value: &Text, last: bool) -> Result<(), Halt> {
-        let (name, value) = (self.field_name(name)?, self.text(value)?);
+        let name = self.field_name(name)?;
+        let value = self.text(value)?;
         if !is_protected(&name) {
             self.budget.edit()?;
             self.mail.add_field(compose::field(&name, &value), last);

@@ -44,7 +44,8 @@ impl Run<'_, '_> {
                 name,
                 matcher,
             } => {
-                let (mailbox, name) = (self.some_text(mailbox.as_ref())?, self.text(name)?);
+                let mailbox = self.some_text(mailbox.as_ref())?;
+                let name = self.text(name)?;
                 let value = self.context.annotation(mailbox.as_deref(), &name)?;
                 self.compare(value, matcher)
             }

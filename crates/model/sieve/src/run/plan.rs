@@ -42,7 +42,9 @@ impl Plan {
         self.before = (self.actions.clone(), self.remember.clone());
         self.is_cancelled = false;
         self.had_replied |= self.has_replied;
-        (self.has_delivered, self.has_rejected, self.has_replied) = (false, false, false);
+        self.has_delivered = false;
+        self.has_rejected = false;
+        self.has_replied = false;
         self.kept.take().map(|(flags, _)| flags)
     }
 

@@ -240,7 +240,8 @@ impl Pump {
         if !wanted || !self.refresh_all(&store).await {
             return None;
         }
-        let (events, sharers) = (events.ok()?, self.sharers());
+        let events = events.ok()?;
+        let sharers = self.sharers();
         let others = OtherAccounts::watch(&store, sharers).await;
         let refreshed = others.hints.is_empty() || self.refresh_all(&store).await;
         refreshed.then_some((events, others))
@@ -339,7 +340,8 @@ impl Pump {
             return Ok(false);
         }
         let refreshes = mailboxes.iter().map(|(account, mailbox)| {
-            let (store, mailbox) = (store.for_account(*account), MailboxRef::Id(*mailbox));
+            let store = store.for_account(*account);
+            let mailbox = MailboxRef::Id(*mailbox);
             async move {
                 // Nothing changes after the maximum MODSEQ, so this fetches only the counters.
                 let changes = store.changes(&mailbox, ModSeq::MAX).await;

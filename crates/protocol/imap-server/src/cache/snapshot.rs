@@ -89,7 +89,8 @@ impl Snapshot {
 
     /// Returns whether its messages agree with the counters of its mailbox.
     pub(crate) fn matches_counts(&self) -> bool {
-        let (messages, mailbox) = (self.view.messages(), &self.mailbox);
+        let messages = self.view.messages();
+        let mailbox = &self.mailbox;
         let count = |flag| messages.iter().filter(|message| message.flags.has(flag)).count();
         messages.len() == mailbox.messages as usize
             && messages.len() - count(SystemFlag::Seen) == mailbox.unseen as usize
@@ -154,7 +155,8 @@ impl Snapshot {
         let unseen = |flags: FlagBits| u32::from(!flags.has(SystemFlag::Seen));
         let deleted = |flags: FlagBits| u32::from(flags.has(SystemFlag::Deleted));
         for state in changed {
-            let (old, new) = (self.view.get(state.uid)?.flags, state.flags);
+            let old = self.view.get(state.uid)?.flags;
+            let new = state.flags;
             if new.keyword_indexes().any(|index| index >= mailbox.keywords.len()) {
                 return None;
             }

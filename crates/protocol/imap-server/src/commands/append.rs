@@ -102,7 +102,8 @@ async fn destination(connection: &mut Connection, append: &Append) -> Result<Des
 /// Rejects the command if the command table does not permit it now. Other commands are checked before dispatch; this
 /// check avoids receiving messages in vain.
 fn check_permitted(connection: &Connection, kind: CommandKind) -> Result<(), Failure> {
-    let (spec, offer) = (kind.spec(), connection.offer());
+    let spec = kind.spec();
+    let offer = connection.offer();
     spec.check(connection.session.state(), |capability| offer.has(capability))
         .map_err(|error| not_permitted(connection, spec, error).into())
 }

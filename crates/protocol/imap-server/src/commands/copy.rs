@@ -80,7 +80,8 @@ async fn expunge_issued<T>(connection: &mut Connection, is_partial: bool) -> Res
 }
 
 fn report_moved(connection: &mut Connection, moved: &Copied) {
-    let (from, to) = (ranges(&moved.source), ranges(&moved.uids));
+    let from = ranges(&moved.source);
+    let to = ranges(&moved.uids);
     let status = Status {
         tag: None,
         condition: Condition::Ok,
@@ -128,7 +129,8 @@ async fn execute(
     target: &MailboxLocation,
     requires_all: bool,
 ) -> Result<(Copied, bool), Failure> {
-    let (store, mailbox) = (connection.store()?, connection.selected()?.mailbox);
+    let store = connection.store()?;
+    let mailbox = connection.selected()?.mailbox;
     let copied = if is_one_change(connection, target).await? {
         let target = target.name.clone();
         let command = match kind {

@@ -92,7 +92,8 @@ async fn search_mailboxes(
     let messages = targets.values().map(|target| u64::from(target.mailbox.messages));
     limit::check_mailboxes(connection, messages.sum())?;
     let begun = Instant::now();
-    let (mut last_progress, mut is_enabled) = (begun, false);
+    let mut last_progress = begun;
+    let mut is_enabled = false;
     let mut completion = Completion::ok("Searched");
     for target in targets.values() {
         if begun.elapsed() > TIME_MAX {
@@ -297,7 +298,8 @@ async fn find(
     (search, last_progress): (&Search, &mut Instant),
     target: &Target,
 ) -> Result<Option<SearchMatches>, Failure> {
-    let (store, id) = (&target.store, target.mailbox.id);
+    let store = &target.store;
+    let id = target.mailbox.id;
     if target.mailbox.is_virtual && !target.is_selected {
         let mailbox = MailboxRef::Id(id);
         let load = store.changes(&mailbox, ModSeq::MAX);

@@ -57,7 +57,8 @@ fn cut_to(limit: Option<NonZeroU32>, uids: &mut UidSet) -> Option<Cut> {
     if uids.len() <= u64::from(limit) {
         return None;
     }
-    let (mut kept, mut rest) = (UidSet::new(), limit);
+    let mut kept = UidSet::new();
+    let mut rest = limit;
     for (first, last) in uids.ranges().rev() {
         let length = last.get() - first.get() + 1;
         let begin = if length > rest {

@@ -37,7 +37,8 @@ pub(super) fn begin<'a>(
     mechanism: Mechanism,
 ) -> Exchange<'a> {
     let visitor = (connection.protocol, connection.peer);
-    let (logins, connections) = (&services.logins, &services.connections);
+    let logins = &services.logins;
+    let connections = &services.connections;
     logins
         .begin(connections, visitor, &connection.security, mechanism)
         .with_program(connection.session.program.clone())

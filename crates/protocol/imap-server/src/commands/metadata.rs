@@ -291,7 +291,8 @@ async fn write(
     values: &Values,
 ) -> Result<(), Failure> {
     let names = connection.session.enabled.names();
-    let (mut line, mut bytes) = (Vec::new(), 0);
+    let mut line = Vec::new();
+    let mut bytes = 0;
     let mut rest = values.iter().peekable();
     while let Some((entry, value)) = rest.next() {
         let entry = spellings

@@ -61,7 +61,8 @@ pub(super) fn report_renamed(
 
 /// Returns whether the client must be notified that the canonical name differs from its spelling.
 fn is_corrected(connection: &Connection, given: &MailboxName, location: &MailboxLocation) -> bool {
-    let (style, given) = (connection.name_style(), given.as_given());
+    let style = connection.name_style();
+    let given = given.as_given();
     let given = given.strip_suffix(style.separator()).unwrap_or(given);
     connection.session.enabled.rev2 && given != style.show(&location.shown())
 }

@@ -23,7 +23,8 @@ pub(super) fn report(connection: &mut Connection) {
     let shares = connection.offer().has(Capability::Acl);
     let is_public = shares && connection.services.options.public_account.is_some();
     let prefix = |there: bool, level: &str| there.then(|| format!("{level}{separator}"));
-    let (others, public) = (prefix(shares, OTHERS), prefix(is_public, PUBLIC));
+    let others = prefix(shares, OTHERS);
+    let public = prefix(is_public, PUBLIC);
     let response = NamespaceResponse {
         personal: &[NamespaceRoot {
             prefix: style.prefix(),

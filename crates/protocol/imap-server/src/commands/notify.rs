@@ -55,7 +55,8 @@ pub(super) async fn notify(connection: &mut Connection, notify: Notify) -> Comma
     }
     let others = match Interest::new(&groups, connection.name_style()) {
         Some(interest) => {
-            let (services, store) = (Arc::clone(&connection.services), connection.own_store()?);
+            let services = Arc::clone(&connection.services);
+            let store = connection.own_store()?;
             let interest = interest.with_shared_namespaces(shared_namespaces(&services));
             let scope = Scope {
                 annotations: interest.needs_annotations(),
@@ -285,7 +286,8 @@ fn overflow(connection: &mut Connection) -> Result<(), Failure> {
 /// RFC 5465 §5.4, §5.5, §5.9: sends LIST with the current attributes.
 fn report_name(connection: &mut Connection, view: &AccountView, name: &str, old_name: Option<&str>) {
     let style = connection.name_style();
-    let (shown, old_name) = (style.show(name), old_name.map(|name| style.show(name)));
+    let shown = style.show(name);
+    let old_name = old_name.map(|name| style.show(name));
     let is_root = style.is_root(&shown);
     let entry = view.entry(name);
     let mut attributes = Vec::new();

@@ -84,7 +84,8 @@ pub(super) async fn get_quota_root(connection: &mut Connection, mailbox: &Mailbo
 async fn check_readable(location: &MailboxLocation) -> Result<(), Failure> {
     let mut location = location.clone();
     loop {
-        let (access, above) = (location.access().await, location.name.parent());
+        let access = location.access().await;
+        let above = location.name.parent();
         match (access, above) {
             (Err(StoreError::Rejected(Rejection::NoSuchMailbox)), Some(above)) => location.name = above,
             (Ok(access), _) if access.rights.contains(Rights::READ) => return Ok(()),

@@ -15,10 +15,8 @@ pub(super) async fn rename(
     old: &MailboxName,
     new: &MailboxName,
 ) -> CommandResult {
-    let (source, target) = (
-        connection.location(old).await?,
-        connection.new_location(new).await?,
-    );
+    let source = connection.location(old).await?;
+    let target = connection.new_location(new).await?;
     if source.store.account() != target.store.account() {
         let text = "A mailbox stays with its owner; its messages can be moved";
         return Ok(Completion::no(ResponseCode::Cannot, text));

@@ -45,7 +45,8 @@ pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandR
     connection.selected_mut()?.record_own_change(&stored);
     // Updating a view that is still referenced would copy it.
     drop(before);
-    let (account, mailbox) = (connection.store()?.account(), connection.selected()?.mailbox);
+    let account = connection.store()?.account();
+    let mailbox = connection.selected()?.mailbox;
     connection.services.views.apply_stored(account, mailbox, &stored);
     let completion = build_completion(connection, &store, &stored)?;
     Ok(Cut::report(cut, connection, completion))
@@ -136,7 +137,8 @@ async fn report(
 ) -> Result<(), Failure> {
     let enabled = connection.session.enabled;
     let selected = connection.selected()?;
-    let (sequence, recent) = (Arc::clone(selected.sequence()), selected.recent().clone());
+    let sequence = Arc::clone(selected.sequence());
+    let recent = selected.recent().clone();
     let just_reported = selected.just_reported.clone();
     let names = report::flag_names(mailbox, &recent, enabled);
     // RFC 7162 §3.2.4. RFC 9051 §7.5.2: after `.SILENT` the response is unsolicited.

@@ -27,7 +27,8 @@ pub(super) async fn thread(connection: &mut Connection, mut thread: Thread) -> C
         comparator: connection.session.collation.comparator,
         within,
     };
-    let (store, mailbox) = (connection.store()?, connection.selected()?.mailbox);
+    let store = connection.store()?;
+    let mailbox = connection.selected()?.mailbox;
     let threads = connection.in_progress(store.threads(mailbox, &program)).await??;
     let matches = threads.iter().filter(|member| member.uid.is_some()).count() as u64;
     let completion = search::build_completion(connection, (&program.within, matches), "Threaded").await?;

@@ -223,7 +223,8 @@ impl Driver {
             | Disconnect::Silent => {}
         }
         let connection = &mut self.connection;
-        let (protocol, stage) = (connection.protocol, connection.stage);
+        let protocol = connection.protocol;
+        let stage = connection.stage;
         let stages = &connection.services.logins.metrics;
         stages.stage(protocol, Some(stage), None);
         self.session_end = None;

@@ -113,7 +113,8 @@ impl Connection {
 
     /// Resolves a mailbox name from the client to its location.
     pub(crate) async fn location(&self, mailbox: &wire::MailboxName) -> Result<MailboxLocation, Failure> {
-        let (own, name) = (self.own_store()?, self.stored_name(mailbox).await?);
+        let own = self.own_store()?;
+        let name = self.stored_name(mailbox).await?;
         let shares = self.services.has_new_storage();
         let owner = split_owner(&name, &self.services.options).filter(|_| shares);
         let Some((owner, rest)) = owner else {

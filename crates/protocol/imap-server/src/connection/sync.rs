@@ -41,7 +41,8 @@ impl Connection {
         needs_view: bool,
         messages: WantedMessages,
     ) -> Result<(Option<Arc<Snapshot>>, FoundMessages), Failure> {
-        let (store, selected) = (self.store()?, self.selected()?);
+        let store = self.store()?;
+        let selected = self.selected()?;
         let cached = self.services.views.peek(store.account(), selected.mailbox);
         let view_modseq = cached
             .map(|view| view.modseq())
@@ -79,11 +80,13 @@ impl Connection {
     /// Returns whether any of these messages is expunged without the client having been notified. Sends nothing and leaves
     /// the session's view as it is, so that a search result stays consistent with it.
     pub(crate) async fn has_pending_expunges(&mut self, uids: &UidSet) -> Result<bool, Failure> {
-        let (store, selected) = (self.store()?, self.selected()?);
+        let store = self.store()?;
+        let selected = self.selected()?;
         if selected.holds_expunges_among(uids) {
             return Ok(true);
         }
-        let (mailbox, since) = (MailboxRef::Id(selected.mailbox), selected.modseq());
+        let mailbox = MailboxRef::Id(selected.mailbox);
+        let since = selected.modseq();
         let changes = self.in_progress(store.changes(&mailbox, since)).await?;
         let expunged = match changes.map_err(lost_mailbox)?.vanished {
             Vanished::Exactly(gone) => uids.intersection(&gone),
@@ -138,7 +141,8 @@ impl Connection {
         let Some(opening) = login.and_then(|login| login.opening.clone()) else {
             return Ok(());
         };
-        let (store, mailbox) = (self.store()?, opening.mailbox.id);
+        let store = self.store()?;
+        let mailbox = opening.mailbox.id;
         let reported_modseq = opening.mailbox.highest_modseq;
         let refreshed = self.services.views.refresh(&store, mailbox).await;
         let snapshot = refreshed.map_err(lost_mailbox)?;
@@ -171,7 +175,8 @@ impl Connection {
         {
             return Ok(Arc::clone(self.sync_view(expunges).await?.mailbox()));
         }
-        let (mailbox, since) = (MailboxRef::Id(selected.mailbox), selected.modseq());
+        let mailbox = MailboxRef::Id(selected.mailbox);
+        let since = selected.modseq();
         let changes = self.in_progress(store.changes(&mailbox, since)).await?;
         self.report_current(&changes.map_err(lost_mailbox)?, expunges)
             .await
@@ -192,7 +197,8 @@ impl Connection {
     /// Like [`sync`](Self::sync), for a session woken by a hint. The storage request is shared with other woken
     /// sessions.
     pub(crate) async fn sync_watched(&mut self, watching: &MailboxSubscription) -> Result<(), Failure> {
-        let (store, selected) = (self.store()?, self.selected()?);
+        let store = self.store()?;
+        let selected = self.selected()?;
         let fetched = watching.fetch(&store, selected.modseq()).await;
         self.report_changes(fetched, Expunges::Sent).await
     }
@@ -216,7 +222,8 @@ impl Connection {
 
     /// Like [`sync`](Self::sync), and returns a current snapshot with all flags.
     pub(crate) async fn sync_view(&mut self, expunges: Expunges) -> Result<Arc<Snapshot>, Failure> {
-        let (store, mailbox) = (self.store()?, self.selected()?.mailbox);
+        let store = self.store()?;
+        let mailbox = self.selected()?.mailbox;
         let services = Arc::clone(&self.services);
         let refreshed = self.in_progress(services.views.refresh(&store, mailbox)).await?;
         self.report_snapshot(refreshed.map_err(lost_mailbox)?, expunges)
@@ -264,7 +271,8 @@ impl Connection {
         let mut withdrawn = Vec::new();
         selected.withdraw_results(&update, &mut withdrawn);
         let updates = selected.report_updates(update, expunges, events);
-        let (recent, access) = (selected.recent().clone(), selected.access);
+        let recent = selected.recent().clone();
+        let access = selected.access;
         let names = report::flag_names(&mailbox, &recent, enabled);
         self.out().append(&mut withdrawn);
         report::encode(&updates, names, access, enabled, self.out());
@@ -296,7 +304,8 @@ impl Connection {
     /// Returns which new messages are `\Recent` in this session. A read-write session claims them with one log entry;
     /// EXAMINE does not (RFC 3501 §2.3.2).
     async fn recent_among(&mut self, first: Uid, last: Uid) -> Result<UidSet, Failure> {
-        let (store, selected) = (self.store()?, self.selected()?);
+        let store = self.store()?;
+        let selected = self.selected()?;
         if !store.is_own() {
             // `\Recent` is reserved for the owner.
             return Ok(UidSet::new());

@@ -341,7 +341,8 @@ impl MailboxUpdate {
                 .collect();
         }
         if !Arc::ptr_eq(snapshot.sequence(), &selected.reported) {
-            let (reported, present) = (selected.reported.uids(), snapshot.sequence().uids());
+            let reported = selected.reported.uids();
+            let present = snapshot.sequence().uids();
             update.gone = reported.difference(&present);
             update.added = present.difference(&reported);
         }

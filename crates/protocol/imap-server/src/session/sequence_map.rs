@@ -85,7 +85,8 @@ impl SequenceMap {
 
     /// Returns the UIDs for an inclusive range of sequence numbers, ignoring numbers past the last message.
     pub(crate) fn uids_of(&self, numbers: RangeInclusive<u32>) -> UidSet {
-        let (first, last) = (*numbers.start().max(&1), *numbers.end().min(&self.count));
+        let first = *numbers.start().max(&1);
+        let last = *numbers.end().min(&self.count);
         let mut set = UidSet::new();
         let Some(begin) = self.run_of_number(first).filter(|_| first <= last) else {
             return set;

@@ -336,7 +336,8 @@ impl Framer {
     fn take_literal(&mut self, input: &mut &[u8], left: usize) -> Option<Option<Event<'static>>> {
         let taken = left.min(input.len());
         self.keep(take(input, taken));
-        let (left, is_part) = (left - taken, matches!(self.state, State::PartLiteral { .. }));
+        let left = left - taken;
+        let is_part = matches!(self.state, State::PartLiteral { .. });
         if left > 0 {
             self.state = if is_part {
                 State::PartLiteral { left }

@@ -101,7 +101,8 @@ pub(super) fn returns_before<'a>(
 /// (RFC 4466 §3), the options of RFC 4731 §4, RFC 5182 §4, RFC 5267 §5, RFC 6203 §7 and RFC 9394 §4,
 /// `modifier-update = "UPDATE" ["(" fetch-att *(SP fetch-att) ")"]` (RFC 5465 §8): its items are returned beside them.
 fn search_return_opts<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, (SearchReturn, Vec<FetchItem>)> {
-    let (mut returns, mut update_items) = (SearchReturn::default(), Vec::new());
+    let mut returns = SearchReturn::default();
+    let mut update_items = Vec::new();
     let (rest, _) = list(context, input, |input| {
         let (rest, word) = expect("a result option such as COUNT", input, atom)?;
         match word.to_ascii_uppercase().as_slice() {

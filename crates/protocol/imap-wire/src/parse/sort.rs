@@ -98,7 +98,8 @@ pub(crate) fn cancel_update<'a>(
     input: &'a [u8],
 ) -> Parsed<'a, CommandBody> {
     const TAG: &str = "the tag of a search in quotation marks";
-    let (mut rest, mut tags) = (input, Vec::new());
+    let mut rest = input;
+    let mut tags = Vec::new();
     while tags.is_empty() || rest.starts_with(b" \"") {
         let (start, ()) = sp_before(context, TAG, rest)?;
         let (after, value) = expect(TAG, start, |input| string(context, input))?;

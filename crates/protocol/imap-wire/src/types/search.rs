@@ -264,7 +264,8 @@ impl PartialRange {
     /// Resolves the range against `count` results, as 1-based positions from the start. Returns `None` if it selects
     /// nothing.
     pub fn among(self, count: u32) -> Option<RangeInclusive<u32>> {
-        let (nearest, farthest) = (self.nearest.get(), self.farthest.get().min(count));
+        let nearest = self.nearest.get();
+        let farthest = self.farthest.get().min(count);
         if nearest > count {
             return None;
         }

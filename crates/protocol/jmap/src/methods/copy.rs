@@ -85,10 +85,8 @@ pub(super) async fn emails(call: &mut Call<'_>, arguments: Arguments) -> MethodR
             .filter(|(name, _)| response["created"].get(name).is_some());
         let destroy = BTreeSet::from_iter(copied.map(|(_, id)| ids::email(*id)));
         let arguments = json!({ "accountId": source.account_id(), "ifInState": request.destroy_from_if_in_state, "destroy": destroy });
-        let (target, has_changed) = (
-            std::mem::replace(&mut call.user, source),
-            std::mem::take(&mut call.may_have_changed),
-        );
+        let target = std::mem::replace(&mut call.user, source);
+        let has_changed = std::mem::take(&mut call.may_have_changed);
         let destroyed = Box::pin(email::set(
             call,
             serde_json::from_value(arguments).unwrap_or_default(),
@@ -114,7 +112,8 @@ pub(super) async fn blobs(call: &mut Call<'_>, arguments: Arguments) -> MethodRe
     check_count(request.blob_ids.len())?;
     let home = call.user.at_home();
     let key = home.profile().await?.upload_key;
-    let (mut copied, mut not_copied) = (Map::new(), Map::new());
+    let mut copied = Map::new();
+    let mut not_copied = Map::new();
     for id in request.blob_ids {
         match source.read_blob(&id, &call.memory).await? {
             Some(content) => {

@@ -247,12 +247,10 @@ pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> Method
             .and(ids::parse_hex::<8>("H", hash))
             .map(|_| (id.to_owned(), hash.to_owned()))
     });
-    let (mut known, now) = (
-        items
-            .collect::<Option<BTreeMap<_, _>>>()
-            .ok_or(CANNOT_CALCULATE)?,
-        identities.hashes(),
-    );
+    let mut known = items
+        .collect::<Option<BTreeMap<_, _>>>()
+        .ok_or(CANNOT_CALCULATE)?;
+    let now = identities.hashes();
     let all = std::collections::BTreeSet::from_iter(known.keys().chain(now.keys()).cloned());
     let changed = Vec::from_iter(
         all.into_iter()
@@ -308,17 +306,16 @@ async fn create(call: &mut Call<'_>, response: &mut SetResponse, record: &Object
     if !super::submission::is_address(&identity.email) {
         return Err(SetError::property("email", "it is not an address").into());
     }
-    let (emails, address) = (&call.user.service.parts.emails, identity.email.as_str());
+    let emails = &call.user.service.parts.emails;
+    let address = identity.email.as_str();
     let is_own = call.user.call("may_send_as", |caller| async move {
         emails.may_send_as(&caller, address.to_owned()).await
     });
     if !is_own.await.map_err(MethodError::from)? {
         return Err(SetError::new("forbiddenFrom", "the user may not send as this address").into());
     }
-    let (mut identities, id) = (
-        read(call, response).await?,
-        ids::hex("I", &call.user.service.random::<8>()),
-    );
+    let mut identities = read(call, response).await?;
+    let id = ids::hex("I", &call.user.service.random::<8>());
     let created = differences(&object(&id, &identity), &Value::Object(record.clone()));
     identities.stored.insert(id, identity);
     identities.save(call).await.map(|()| created)

@@ -102,7 +102,8 @@ impl Tree {
     }
 
     fn object(&self, mailbox: &CountedMailbox) -> Value {
-        let (counts, has) = (mailbox.counts, |needed| self.rights(mailbox.id).contains(needed));
+        let counts = mailbox.counts;
+        let has = |needed| self.rights(mailbox.id).contains(needed);
         let is_movable = !mailbox.name.is_inbox() && has(Rights::DELETE_MAILBOX);
         json!({
             "id": self.id(mailbox.id),
@@ -297,8 +298,9 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
                     .filter(|_| !changes.has_only_counts),
             )
         };
-        let (created, updated, mut removed) =
-            (set(changes.created), set(changes.updated), set(changes.destroyed));
+        let created = set(changes.created);
+        let updated = set(changes.updated);
+        let mut removed = set(changes.destroyed);
         let is_affected =
             |mailbox: &&CountedMailbox| tree.path(mailbox).iter().any(|above| updated.contains(&above.id));
         removed.extend(

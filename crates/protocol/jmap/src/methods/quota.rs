@@ -37,7 +37,8 @@ async fn read(call: &Call<'_>) -> Result<(Vec<Value>, String), MethodError> {
         .user
         .call("quota", |caller| async move { mail.quota(&caller).await })
         .await?;
-    let (limits, usage) = (quota.limits, quota.usage);
+    let limits = quota.limits;
+    let usage = quota.usage;
     let numbers = [
         (limits.storage_bytes, usage.storage_bytes),
         (limits.messages, usage.messages),
@@ -122,7 +123,8 @@ async fn list(
     sort: &[super::standard::Comparator],
 ) -> Result<(Vec<String>, String), MethodError> {
     check_sort(sort, &["name", "used"])?;
-    let ((objects, state), mut found) = (read(call).await?, Vec::new());
+    let (objects, state) = read(call).await?;
+    let mut found = Vec::new();
     for object in objects {
         let test = |property: &str, value: &Value| match property {
             "name" => Ok(id_of(&object).contains(&operand::<String>(property, value)?)),

@@ -77,7 +77,8 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     request.email_ids.retain(|id| seen.insert(call.id(id).to_owned()));
     let mut terms = Terms::default();
     terms.add_filter(&parse_filter(&request.filter, &|_| None)?, false);
-    let (mut list, mut not_found) = (Vec::new(), Vec::new());
+    let mut list = Vec::new();
+    let mut not_found = Vec::new();
     for batch in request.email_ids.chunks(BATCH_EMAILS) {
         let emails = batch
             .iter()

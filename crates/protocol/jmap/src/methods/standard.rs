@@ -105,7 +105,8 @@ impl Get {
         {
             return Err(unknown_property(unknown));
         }
-        let (mut list, mut not_found) = (objects, Vec::new());
+        let mut list = objects;
+        let mut not_found = Vec::new();
         if let Some(ids) = self.ids {
             let mut by_id: BTreeMap<_, _> = list
                 .drain(..)
@@ -191,10 +192,8 @@ pub(super) async fn logged_changes(
     since: &str,
     objects_max: u64,
 ) -> Result<ObjectChanges, MethodError> {
-    let (since, emails) = (
-        ids::parse_state(since).ok_or(CANNOT_CALCULATE)?,
-        &call.user.service.parts.emails,
-    );
+    let since = ids::parse_state(since).ok_or(CANNOT_CALCULATE)?;
+    let emails = &call.user.service.parts.emails;
     let visit = match of {
         ObjectType::Mailbox => Box::pin(call.user.visit()).await?,
         ObjectType::Thread | ObjectType::Email => None,
@@ -305,7 +304,8 @@ impl Query {
                 .position(|id| id == call.id(anchor))
                 .ok_or(MethodError::bare("anchorNotFound"))
         });
-        let (total, anchor) = (ids.len(), anchor.transpose()?);
+        let total = ids.len();
+        let anchor = anchor.transpose()?;
         let start = window_start(
             if anchor.is_some() {
                 self.anchor_offset

@@ -302,8 +302,11 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
 
 /// Returns how many addresses the most lenient reader finds in a field; `None` if readers could disagree. Ours skips what follows one.
 fn count_addresses(value: &str, allows_groups: bool) -> Option<usize> {
-    let (mut characters, mut is_quoted, mut depth) = (value.chars(), false, 0_usize);
-    let (mut signs, mut brackets) = (0, 0);
+    let mut characters = value.chars();
+    let mut is_quoted = false;
+    let mut depth = 0_usize;
+    let mut signs = 0;
+    let mut brackets = 0;
     while let Some(character) = characters.next() {
         match (is_quoted, depth, character) {
             (true, _, '\\') | (_, 1.., '\\') => _ = characters.next()?,

@@ -153,7 +153,8 @@ async fn update(call: &mut Call<'_>, response: &mut SetResponse, patch: &Object)
         expected,
         new: VacationState { enabled, saved },
     };
-    let (user, request) = (call.user, call.next_request());
+    let user = call.user;
+    let request = call.next_request();
     let emails = &user.service.parts.emails;
     call.changing(user.call("set_vacation", |caller| async move {
         emails.set_vacation(&caller, request, swap).await

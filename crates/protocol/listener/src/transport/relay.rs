@@ -84,21 +84,24 @@ impl Transport {
     pub async fn relay(&mut self, mut server: Box<dyn ByteStream>, idle_max: Duration) -> io::Result<()> {
         self.compact();
         let owed = self.output.split_off(self.sent);
-        (self.output, self.sent) = (Vec::new(), 0);
+        self.output = Vec::new();
+        self.sent = 0;
         let mut up = Direction::new(std::mem::take(&mut self.input));
         let mut down = Direction::new(BytesMut::from(owed.as_slice()));
         self.count_held();
         let client = &mut self.stream;
         let traffic = &mut self.traffic;
         let mut deadline = pin!(sleep(idle_max));
-        let (mut has_closed, mut awaited_server) = (false, false);
+        let mut has_closed = false;
+        let mut awaited_server = false;
         poll_fn(|cx| -> Poll<io::Result<()>> {
             // A server that has ended the session refuses further input, but its last responses are still owed.
             has_closed = has_closed
                 || (up.poll(cx, client, &mut server).is_ready()
                     && Pin::new(&mut server).poll_shutdown(cx).is_ready());
             let downstream = down.poll(cx, &mut server, client)?;
-            let (received, sent) = (std::mem::take(&mut up.relayed), std::mem::take(&mut down.relayed));
+            let received = std::mem::take(&mut up.relayed);
+            let sent = std::mem::take(&mut down.relayed);
             let awaits_server = has_closed && down.waiting.is_empty() && !down.unflushed;
             if std::mem::replace(&mut awaited_server, awaits_server) != awaits_server || received + sent > 0 {
                 let limit = if awaits_server {

@@ -123,7 +123,9 @@ impl Driver {
         let step = self.session.command(line);
         let next = self.execute(step).await?;
         if self.session.transaction().is_none() {
-            (self.incoming, self.name, self.lookups) = (None, None, Lookups::default());
+            self.incoming = None;
+            self.name = None;
+            self.lookups = Lookups::default();
         }
         self.channel.flush_if_full().await?;
         Ok(next)
@@ -219,7 +221,8 @@ impl Driver {
     /// Refuses a message for all recipients before it is received.
     fn refuse(&mut self, transaction: &Transaction, failure: &Failure) {
         let reply = self.shared.rules.status.failure(failure);
-        let (name, sender) = (self.name(), transaction.sender());
+        let name = self.name();
+        let sender = transaction.sender();
         for accepted in &transaction.recipients {
             let mail = Mail {
                 transaction: name,
@@ -375,7 +378,8 @@ impl Driver {
     /// Receives a message up to its final dot. After a failure the rest is discarded, because the reply can only follow
     /// the message.
     async fn receive_data(&mut self, incoming: &mut Incoming) -> Result<(), Disconnect> {
-        let (mut decoder, mut decoded) = (DataDecoder::new(), Vec::new());
+        let mut decoder = DataDecoder::new();
+        let mut decoded = Vec::new();
         loop {
             let input = self.channel.input();
             let length = input.len().min(DECODE_BYTES);
@@ -425,7 +429,8 @@ impl Driver {
     async fn commit(&mut self, mut incoming: Incoming, transaction: Transaction) -> Result<(), Disconnect> {
         let span = incoming.span.clone();
         incoming.finish().instrument(span.clone()).await;
-        let (name, count) = (incoming.name, transaction.recipients.len());
+        let name = incoming.name;
+        let count = transaction.recipients.len();
         self.session.reset();
         let replies = commit::start(&self.shared, Commit::new(incoming, transaction));
         self.send_replies(replies, (name, count)).instrument(span).await

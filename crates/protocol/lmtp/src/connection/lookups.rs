@@ -61,7 +61,8 @@ async fn look_up(shared: &Shared, address: &EnvelopeAddress, announced_bytes: Op
 
 /// Returns the recipients of the RCPT commands at the start of the input.
 pub(super) fn pipelined(framer: &LineFramer, input: &BytesMut) -> Vec<EnvelopeAddress> {
-    let (mut framer, mut input) = (framer.clone(), input.clone());
+    let mut framer = framer.clone();
+    let mut input = input.clone();
     let next = || match framer.next_line(&mut input) {
         Line::Complete(line) => match Command::parse(&line) {
             Ok(Command::Rcpt(rcpt)) => address_of(&rcpt.forward_path.0),

@@ -193,7 +193,9 @@ fn lines(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
         return Ok(Some((LookupRequest::new(Form::Table, &key), remaining)));
     }
     let mut sending = SendingQuery::default();
-    let (mut rest, mut recipient, mut size) = (unread, &b""[..], 0);
+    let mut rest = unread;
+    let mut recipient = &b""[..];
+    let mut size = 0;
     while let Some((line, remaining)) = split(rest, b'\n') {
         if line.is_empty() {
             let request = LookupRequest {

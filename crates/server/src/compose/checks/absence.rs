@@ -16,7 +16,8 @@ pub(super) async fn find(node: String, dialer: Dialer) -> Option<Absence> {
         is_blank,
         handshake,
     };
-    let (client, probe) = (DirectoryClient::new(&dialer), dialer.probe());
+    let client = DirectoryClient::new(&dialer);
+    let probe = dialer.probe();
     let asked = async {
         tokio::select! {
             Ok(description) = client.describe() => description.blank.then(|| absence(true, None)),

@@ -55,7 +55,8 @@ impl RestartCheck {
 
     /// Returns what would break the next start.
     pub async fn problem(&self) -> Option<String> {
-        let (this, turn) = (self.clone(), Arc::clone(&self.turn).lock_owned().await);
+        let this = self.clone();
+        let turn = Arc::clone(&self.turn).lock_owned().await;
         let checked = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let settings = (this.launch.check_settings)()?;

@@ -29,7 +29,8 @@ struct Sources {
 impl Waits {
     /// Starts reading the logs of these components.
     pub fn connect(&self, frontends: &Frontends, node: Option<&Node>) {
-        let (mut logs, routers) = (Vec::new(), frontends.routers());
+        let mut logs = Vec::new();
+        let routers = frontends.routers();
         for load in frontends.loads() {
             logs.push((Resource::Cpu, load.cpu_waits().clone()));
             logs.push((Resource::Memory, load.memory_waits().clone()));

@@ -33,7 +33,8 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
         .u64_observable_gauge("facteur_memory_budget")
         .with_callback(move |observer| observer.observe(budget, &[]))
         .build();
-    let (known, newest) = (known.clone(), context.formats.level_max());
+    let known = known.clone();
+    let newest = context.formats.level_max();
     meter
         .u64_observable_gauge("facteur_feature_level")
         .with_callback(move |observer| {
@@ -145,7 +146,8 @@ fn observe_jobs(meter: &Meter, jobs: JobHealth) {
 }
 
 fn observe_second_site(meter: &Meter, replicas: &Replicas) {
-    let (aged, counted) = (replicas.clone(), replicas.clone());
+    let aged = replicas.clone();
+    let counted = replicas.clone();
     meter
         .f64_observable_gauge("facteur_site_recovery_point_age")
         .with_callback(move |observer| {

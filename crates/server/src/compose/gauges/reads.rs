@@ -13,7 +13,9 @@ const KINDS: [(ReadKind, &str); 3] = [
 
 /// Registers the metrics.
 pub fn observe(meter: &Meter, content: &StoredContent) {
-    let (counted, timed, paged) = (content.clone(), content.clone(), content.clone());
+    let counted = content.clone();
+    let timed = content.clone();
+    let paged = content.clone();
     meter
         .u64_observable_counter("facteur_content_reads")
         .with_callback(move |observer| {

@@ -38,7 +38,8 @@ impl Server {
         let Some(storage) = &self.storage else {
             return Ok(());
         };
-        let (node, replicas) = (storage.node.clone(), storage.replicas.clone());
+        let node = storage.node.clone();
+        let replicas = storage.replicas.clone();
         let members = storage.members.clone();
         let router = self.following_router(Some(&node))?;
         let mut services = Services::default();
@@ -109,8 +110,10 @@ impl Server {
         )?;
         let api = admin_http::server(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
         for socket in sockets {
-            let (api, security) = (api.clone(), Security::Implicit(Arc::clone(certificates)));
-            let (access, name) = (self.access.clone(), self.context.name.clone());
+            let api = api.clone();
+            let security = Security::Implicit(Arc::clone(certificates));
+            let access = self.access.clone();
+            let name = self.context.name.clone();
             self.tasks.spawn_accept_loop(socket, |listener| async move {
                 // The stored topology may hold tokens that were revoked while this node was down.
                 access.poll_all(name.as_str()).await;

@@ -61,10 +61,13 @@ impl Server {
         let Some(storage) = &self.storage else {
             return Ok(());
         };
-        let (node, replicas) = (storage.node.clone(), storage.replicas.clone());
-        let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
+        let node = storage.node.clone();
+        let replicas = storage.replicas.clone();
+        let stop = self.tasks.stop_token();
+        let tasks = &mut self.tasks;
         let issuer = self.clients.issuers.clone();
-        let (content, scripts) = (storage.content.clone(), Arc::clone(&storage.scripts));
+        let content = storage.content.clone();
+        let scripts = Arc::clone(&storage.scripts);
         let watched = replicas.clone();
         tasks.spawn_until_stopped(async move { watched.watch_disk_space().await });
         if let Some(sources) = self.clients.sources.clone() {
@@ -92,8 +95,11 @@ impl Server {
     /// Spawns the compaction, the re-encryption and the scrub of the local blob store, if any.
     fn maintain_blobs(&mut self) {
         let Some(storage) = &self.storage else { return };
-        let (node, blobs, content) = (&storage.node, storage.blobs.clone(), storage.content.clone());
-        let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
+        let node = &storage.node;
+        let blobs = storage.blobs.clone();
+        let content = storage.content.clone();
+        let stop = self.tasks.stop_token();
+        let tasks = &mut self.tasks;
         let rate = options::storage::repair_rate(&self.context.settings).get();
         tasks.spawn(blob_maintenance::compact_blobs(
             blobs.clone(),
@@ -181,7 +187,8 @@ impl Server {
 
     /// Follows the topology and, on a storage node, runs membership and the placement controller.
     pub(super) fn run_membership(&mut self, started: Option<InitialState>) -> Result<(), Failure> {
-        let (access, stop) = (self.access.clone(), self.tasks.stop_token());
+        let access = self.access.clone();
+        let stop = self.tasks.stop_token();
         let followed = access.clone();
         self.tasks
             .spawn_until_stopped(async move { followed.follow(stop).await });
@@ -191,10 +198,8 @@ impl Server {
             return Ok(());
         };
         let cluster = self.context.address_book.cluster().clone();
-        let (fenced, stop) = (
-            fencing::watch(storage.replicas.clone(), cluster, access.clone()),
-            self.tasks.stop_token(),
-        );
+        let fenced = fencing::watch(storage.replicas.clone(), cluster, access.clone());
+        let stop = self.tasks.stop_token();
         self.tasks
             .spawn(async move { stop.run_until_cancelled(fenced).await.map_or(Ok(()), Err) });
         let membership = Membership {
@@ -219,7 +224,8 @@ impl Server {
 
     /// Watches for changed certificates and for the removal of the data directory.
     pub(super) fn watch_files(&mut self) {
-        let (period, stop) = (self.context.settings.tls.reload_interval, self.tasks.stop_token());
+        let period = self.context.settings.tls.reload_interval;
+        let stop = self.tasks.stop_token();
         let check = self.certificate_check();
         self.tasks
             .spawn(maintenance::watch_certificates(period, check, stop.clone()));

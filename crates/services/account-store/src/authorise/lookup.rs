@@ -50,7 +50,8 @@ impl AccountStore {
                 found => return self.user_of(found),
             }
         }
-        let (now, RemoteUsers(cache)) = (self.environment().uptime(), self.remote_users());
+        let now = self.environment().uptime();
+        let RemoteUsers(cache) = self.remote_users();
         let cached = cache.lock().get(&account).cloned();
         if let Some((user, _)) =
             cached.filter(|(user, since)| now < *since + REMOTE_LIFETIME && suffices(user))

@@ -66,10 +66,8 @@ impl AccountStore {
         user: AccountId,
         mailbox: &MailboxName,
     ) -> Result<bool, StoreError> {
-        let (mailbox, user) = (
-            MailboxRef::Name(mailbox.clone()),
-            self.visitor(owner, user).await?,
-        );
+        let mailbox = MailboxRef::Name(mailbox.clone());
+        let user = self.visitor(owner, user).await?;
         let rights = self.read_account(owner, move |rows| Ok(read::rights(rows, &user, &mailbox)?));
         Ok(rights
             .await?
@@ -110,7 +108,8 @@ impl AccountStore {
         if owner == user {
             return Ok(Rights::ALL);
         }
-        let (mailbox, user) = (mailbox.clone(), self.visitor(owner, user).await?);
+        let mailbox = mailbox.clone();
+        let user = self.visitor(owner, user).await?;
         self.read_account(owner, move |rows| {
             let rights = read::rights(rows, &user, &mailbox).map_err(StoreError::from)?;
             rights.ok_or_else(|| Rejection::NoSuchMailbox.into())
@@ -157,7 +156,8 @@ impl AccountStore {
         (owner, user): (AccountId, AccountId),
         name: &MailboxName,
     ) -> Result<Rights, StoreError> {
-        let (name, user) = (name.clone(), self.visitor(owner, user).await?);
+        let name = name.clone();
+        let user = self.visitor(owner, user).await?;
         let above = self.read_account(owner, move |rows| {
             read::rights_above(rows, &user, &name).map_err(StoreError::from)
         });

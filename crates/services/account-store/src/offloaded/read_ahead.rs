@@ -143,7 +143,8 @@ impl Reads {
 
     /// Adds a miss to its run, and returns the bodies of each request that reads ahead, the nearest first.
     fn extend_run(&mut self, place: &Place, window_max: u64) -> Vec<Range<u32>> {
-        let (pack, number) = (place.pack.0, place.number);
+        let pack = place.pack.0;
+        let number = place.number;
         self.runs.retain(|run| run.last_miss.elapsed() < PAUSE_MAX);
         if self
             .runs
@@ -178,7 +179,8 @@ impl Run {
     /// Returns in which direction a miss continues this run, if it does.
     fn continued_by(&self, place: &Place) -> Option<Direction> {
         let is_near = |distance: Option<u32>| distance.is_some_and(|distance| distance <= GAP_MAX);
-        let (number, is_same_pack) = (place.number, self.pack == place.pack.0);
+        let number = place.number;
+        let is_same_pack = self.pack == place.pack.0;
         let after = is_same_pack.then_some(self.numbers.end);
         let after = after.or((self.left_by == Some(Direction::Forwards)).then_some(0));
         let before = is_same_pack.then_some(self.numbers.start);
@@ -190,7 +192,8 @@ impl Run {
     }
 
     fn advance(&mut self, place: &Place, direction: Direction, window_max: u64) -> Vec<Range<u32>> {
-        let (mut left, mut filled) = (window_max.min(self.bytes / 2), 0);
+        let mut left = window_max.min(self.bytes / 2);
+        let mut filled = 0;
         let mut requests: Vec<Range<u32>> = Vec::new();
         loop {
             let next = match direction {
@@ -205,7 +208,9 @@ impl Run {
             if bytes > left {
                 return requests;
             }
-            (left, filled, self.bytes) = (left - bytes, filled + bytes, self.bytes + bytes);
+            left -= bytes;
+            filled += bytes;
+            self.bytes += bytes;
             let with_next = |numbers: &Range<u32>| numbers.start.min(next)..numbers.end.max(next + 1);
             self.numbers = with_next(&self.numbers);
             match requests.last_mut() {

@@ -92,7 +92,9 @@ impl AccountStore {
         blob: BlobId,
         place: &Place,
     ) -> Result<Bytes, ReadFailure> {
-        let (requests, pack, number) = (&self.recalls().requests, Arc::clone(&place.pack), place.number);
+        let requests = &self.recalls().requests;
+        let pack = Arc::clone(&place.pack);
+        let number = place.number;
         requests.absent.lock().pop(&blob);
         let range = place.offset..place.offset + place.frame_bytes();
         let share = u32::try_from(place.frame_bytes() / MIB + 1)
@@ -133,7 +135,8 @@ impl AccountStore {
 
     /// Returns the intact ones of some bodies that are read ahead.
     pub(super) async fn read_neighbours(&self, flight: &Flight) -> Result<Vec<Bytes>, ReadFailure> {
-        let (pack, numbers) = (Arc::clone(&flight.pack), flight.numbers.clone());
+        let pack = Arc::clone(&flight.pack);
+        let numbers = flight.numbers.clone();
         let Answer::Frames(frames) = self
             .request((flight.account, pack.0), flight.bytes.clone())
             .await?

@@ -81,7 +81,8 @@ impl Plan {
         let mut read = self.read_misses(&rows).await?.into_iter();
         let mut loaded = Loaded::new();
         for mut row in rows {
-            let (mut found, mut is_cut) = (0, false);
+            let mut found = 0;
+            let mut is_cut = false;
             for (_, summary) in &mut row.messages {
                 if summary.is_none() {
                     let Some(result) = read.next() else {
@@ -110,7 +111,8 @@ impl Plan {
     /// Groups the first messages by page, with the summaries that are in memory.
     fn cached_rows(&self, messages: &[Listed]) -> Vec<Row> {
         let page_of = |message: &Listed| PageId::of(self.owner.1, message.mailbox, message.uid);
-        let (mut rows, mut count) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut count = 0;
         for row in messages.chunk_by(|one, other| page_of(one) == page_of(other)) {
             count += row.len();
             rows.extend(row.last().map(|last| {
@@ -157,7 +159,8 @@ impl Plan {
     /// Reads the first missing summaries, as far as they fit in memory. One that cannot be read is `None`.
     async fn read_misses(&self, rows: &[Row]) -> Result<Vec<Option<VersionedSummary>>, StoreError> {
         let misses = Vec::from_iter(rows.iter().flat_map(Row::misses).enumerate());
-        let (reader, bytes) = (self.reader.clone(), AtomicUsize::new(0));
+        let reader = self.reader.clone();
+        let bytes = AtomicUsize::new(0);
         let read = move |(position, blob): &(usize, BlobId)| {
             (*position == 0 || bytes.load(Ordering::Relaxed) < MISSED_BYTES).then(|| {
                 let summary = reader.read(*blob)?;

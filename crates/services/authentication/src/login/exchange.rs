@@ -389,7 +389,8 @@ impl LoginExchange {
     /// Replaces an imported or outdated hash, now that the password is known. A failure is no reason to
     /// refuse the login: the next one tries again.
     async fn upgrade(&self, own: &LoginAccount, password: Secret<String>) {
-        let (account, app_passwords) = (&own.account, &own.app_passwords);
+        let account = &own.account;
+        let app_passwords = &own.app_passwords;
         let secret = SecretChange::password(password.expose().as_str());
         let upgraded = async {
             let derived = self.authenticator.derive(secret, scram_of(app_passwords)?);

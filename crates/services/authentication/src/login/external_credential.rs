@@ -51,7 +51,8 @@ impl LoginExchange {
         &self,
         name: Address,
     ) -> Result<AdmittedUser, StoreError> {
-        let (provisioner, request) = (&self.authenticator.provisioner, &self.request);
+        let provisioner = &self.authenticator.provisioner;
+        let request = &self.request;
         if name == self.claimant.user {
             if let Some(own) = account_at(&self.authenticator, self.account).await? {
                 let checked = check_account(provisioner, request, &own.account).await?;

@@ -285,7 +285,8 @@ impl Restorer {
         pass: Pass,
     ) -> Result<bool, StoreError> {
         let account = &tables::account(&state.rows)?;
-        (target.step.address, target.step.as_of) = (Some(account.address.clone()), state.as_of);
+        target.step.address = Some(account.address.clone());
+        target.step.as_of = state.as_of;
         let purge_after = purge_time(account);
         if pass == Pass::Accounts {
             group.record(account);
@@ -431,7 +432,8 @@ impl SavedGroup<'_> {
 /// Reports that a saved account was restored earlier and has another address here. It may have been renamed or be a copy,
 /// so the operator decides whether there is to be a second one.
 fn report_successor(target: &mut Target, saved: &Account, (current, restoration): &(Address, Restoration)) {
-    let (id, address) = (saved.id, &saved.address);
+    let id = saved.id;
+    let address = &saved.address;
     let messages = std::mem::take(&mut target.step.waiting);
     if restoration.is_complete && restoration.partial_at.is_none() {
         target.note(&format!(

@@ -36,7 +36,8 @@ pub(super) fn counterparts(saved: &MemoryRows, target: &MemoryRows) -> Result<Co
         messages.retain(|(uid, ..)| restored.contains(*uid));
         unpaired.push((mailbox, messages));
     }
-    let (mailboxes, mut pairs) = (own_mailboxes(saved)?, Counterparts::new());
+    let mailboxes = own_mailboxes(saved)?;
+    let mut pairs = Counterparts::new();
     for pass in [Pass::Name, Pass::Message, Pass::Validity] {
         for (mailbox, _) in &mailboxes {
             if pairs.contains_key(&mailbox.id) {

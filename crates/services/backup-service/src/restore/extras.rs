@@ -41,7 +41,8 @@ impl Restorer {
     /// When the storage does not respond, so that the restore has to be repeated.
     pub(super) async fn add_extras(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
         self.find_grantees(target, saved).await?;
-        let (rows, is_copy) = (&saved.state.rows, is_copy(target, saved));
+        let rows = &saved.state.rows;
+        let is_copy = is_copy(target, saved);
         let mut tracking_records = read::tracking_records(rows)?;
         tracking_records.retain(|record| record.key != LEASE_KEY);
         if !tracking_records.is_empty() {
@@ -113,7 +114,8 @@ impl Restorer {
     /// It overwrites no change that was made here, and removes nothing.
     pub(super) async fn merge_extras(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
         self.find_grantees(target, saved).await?;
-        let (id, is_copy) = (target.id, is_copy(target, saved));
+        let id = target.id;
+        let is_copy = is_copy(target, saved);
         let by_name = |rows, counterparts| parts_of(rows, id, is_copy, counterparts).map(BTreeMap::from_iter);
         let unchanged = Counterparts::new();
         let here = by_name(&target.rows, &unchanged)?;
@@ -124,7 +126,8 @@ impl Restorer {
         let mut base = base.transpose()?;
         let is_secured = is_secured_since(&saved.state.rows, target)?;
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
-            let (current, restored) = (here.get(&what), base.as_mut().map(|base| base.remove(&what)));
+            let current = here.get(&what);
+            let restored = base.as_mut().map(|base| base.remove(&what));
             if current == Some(&part) {
                 continue;
             }
@@ -237,7 +240,8 @@ impl Restorer {
     }
 
     pub(super) async fn store_part(&self, target: &Target, part: Part) -> Result<(), StoreError> {
-        let (router, mut extras) = (&self.service.router, AccountExtras::default());
+        let router = &self.service.router;
+        let mut extras = AccountExtras::default();
         match part {
             Part::Alias(alias) if self.request.is_dry_run => {
                 let holder = router.address_holder(&alias).await?;

@@ -97,7 +97,8 @@ impl<'a> RestoreLease<'a> {
     }
 
     async fn extend(&mut self, is_held: bool) -> Result<bool, StoreError> {
-        let (sent, now) = (Instant::now(), self.restorer.service.backups.store.steady_now());
+        let sent = Instant::now();
+        let now = self.restorer.service.backups.store.steady_now();
         let is_written = self.write(now.after(LEASE_DURATION), is_held).await?;
         if is_written {
             self.renewed = sent;

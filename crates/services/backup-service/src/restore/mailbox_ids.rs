@@ -47,7 +47,8 @@ impl Restorer {
             empty.push(self.recreated(target, saved, mailbox)?);
         }
         let restore = |mailboxes: &[_], empty: &[_]| {
-            let (mailboxes, empty) = (mailboxes.to_vec(), empty.to_vec());
+            let mailboxes = mailboxes.to_vec();
+            let empty = empty.to_vec();
             let command = NumberingCommand::RestoreIds {
                 next,
                 mailboxes,

@@ -73,7 +73,8 @@ impl Restorer {
         };
         let into = self.import_mailbox(&target.selector(), unfinished).await?;
         let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
-        let (all, before) = (messages.len(), restored_before(target, begun.as_ref())?);
+        let all = messages.len();
+        let before = restored_before(target, begun.as_ref())?;
         messages.retain(|(record, _)| !before.contains(record.uid));
         target.count_present(all - messages.len());
         let numbered = |message: &(MessageRecord, MessageState), content| {
@@ -101,7 +102,8 @@ impl Restorer {
         saved: Saved<'_>,
         wanted: &WantedMailbox,
     ) -> Result<ImportedMailbox, StoreError> {
-        let (mailbox, now) = (&wanted.mailbox, self.service.backups.store.steady_now());
+        let mailbox = &wanted.mailbox;
+        let now = self.service.backups.store.steady_now();
         let mut numbers = numbers(mailbox, &uids_of(&wanted.messages), saved.known, now)?;
         // Keep the UIDVALIDITY that an earlier attempt chose.
         let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
@@ -129,7 +131,8 @@ impl Restorer {
         wanted: WantedMailbox,
         mode: Mode,
     ) -> Result<(), StoreError> {
-        let (mailbox, mut messages) = (wanted.mailbox, wanted.messages);
+        let mailbox = wanted.mailbox;
+        let mut messages = wanted.messages;
         let is_completing = matches!(mode, Mode::Complete(_));
         let name = destination(target, saved, &mailbox, mode)?;
         let existing = read::mailbox(&target.rows, &MailboxRef::Name(name.clone()))?;
@@ -169,7 +172,8 @@ impl Restorer {
         }
         let present = target.unmoved.remove(&mailbox.id).unwrap_or(present);
         let present = Mutex::new(Present::new(target.id, read::body_keys(&target.rows)?, &present));
-        let (all, elsewhere) = (messages.len(), target.elsewhere.clone());
+        let all = messages.len();
+        let elsewhere = target.elsewhere.clone();
         let places = || std::iter::once(&present).chain(elsewhere.as_deref());
         messages.retain(|(record, _)| {
             !places().any(|place| place.lock().take_named(record)) && !before.contains(record.uid)
@@ -277,8 +281,11 @@ impl Restorer {
         transfer: Transfer<'_>,
         with_content: impl Fn(&(MessageRecord, MessageState), Bytes) -> Option<MessageWithContent>,
     ) -> Result<(), StoreError> {
-        let (account, with_content) = (&target.selector(), &with_content);
-        let (into, new, waits) = (transfer.into, &transfer.new, &Notify::new());
+        let account = &target.selector();
+        let with_content = &with_content;
+        let into = transfer.into;
+        let new = &transfer.new;
+        let waits = &Notify::new();
         let uidls = &read::uidls(
             &saved.state.rows,
             transfer.mailbox.id,
@@ -287,7 +294,8 @@ impl Restorer {
         let keeps_identities = transfer.keeps_identities;
         let restored = batches(transfer.messages).into_iter().map(|batch| async move {
             let bodies = bodies_of((&saved.state.rows, saved.group), &batch).await?;
-            let (mut outcome, mut whole) = (Outcome::default(), Vec::new());
+            let mut outcome = Outcome::default();
+            let mut whole = Vec::new();
             for (message, body) in batch.iter().zip(bodies) {
                 match body.map(|body| with_content(message, body)) {
                     None => outcome.lost.push((message.0.uid, message.0.blob)),
@@ -321,7 +329,8 @@ impl Restorer {
             let Some(mut outcome) = outcome.transpose()? else {
                 break;
             };
-            let (lost, refused) = (outcome.lost.len() as u64, outcome.refused.len() as u64);
+            let lost = outcome.lost.len() as u64;
+            let refused = outcome.refused.len() as u64;
             target.count_present(outcome.present);
             let step = &mut target.step;
             step.messages += outcome.stored;
@@ -438,7 +447,9 @@ fn unnumbered(
 
 /// Splits messages into batches.
 fn batches(messages: Messages) -> Vec<Messages> {
-    let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for message in messages {
         bytes += u64::from(message.0.size);
         batch.push(message);

@@ -22,7 +22,8 @@ const LEVEL_TOO_LOW: &str =
 impl Restorer {
     /// Gives the mailboxes of an account that is being created their import origins. Call it after their messages are stored.
     pub(super) async fn add_origins(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
-        let (rows, mut imported) = (&saved.state.rows, Vec::new());
+        let rows = &saved.state.rows;
+        let mut imported = Vec::new();
         for (mailbox, is_subscribed) in own_mailboxes(rows)? {
             let status = read::import_status(rows, Some(mailbox.id))??;
             if !status.origins.is_empty() {

@@ -61,13 +61,15 @@ pub(super) fn partition(
     target: &MemoryRows,
 ) -> Result<(BTreeMap<MailboxId, Messages>, Messages), StoreError> {
     let key = |record: &MessageRecord| (record.size, record.internal_date.seconds, record.saved);
-    let (counterparts, mut unmoved, mut others) =
-        (counterparts(saved, target)?, BTreeMap::new(), BTreeMap::new());
+    let counterparts = counterparts(saved, target)?;
+    let mut unmoved = BTreeMap::new();
+    let mut others = BTreeMap::new();
     for (mailbox, _) in own_mailboxes(target)? {
         others.insert(mailbox.name.to_string(), messages_of(target, &mailbox)?);
     }
     for (mailbox, _) in own_mailboxes(saved)? {
-        let (mut expected, mut found) = (BTreeMap::new(), Messages::new());
+        let mut expected = BTreeMap::new();
+        let mut found = Messages::new();
         for (record, _) in messages_of(saved, &mailbox)? {
             *expected.entry(key(&record)).or_default() += 1;
         }

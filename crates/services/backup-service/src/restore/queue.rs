@@ -133,7 +133,8 @@ impl Restorer {
         saved: Saved<'_>,
         outgoing: Outgoing,
     ) -> Result<bool, StoreError> {
-        let (number, mut content) = (outgoing.number.0, outgoing.mail.content.clone());
+        let number = outgoing.number.0;
+        let mut content = outgoing.mail.content.clone();
         if let DeliveryContent::Stored(stored) = content {
             let Some(stored) = self.restore_queued_body(target, saved, number, stored).await? else {
                 return Ok(false);

@@ -43,7 +43,8 @@ impl BackupService {
         share: RestoreShare,
         progress: ProgressSender<RestoreProgress>,
     ) -> Result<RestoreInventory, StoreError> {
-        let (request, pass) = (share.request, share.stage.into());
+        let request = share.request;
+        let pass = share.stage.into();
         let repository = self.repository(request.from).await?.with_groups(request.groups);
         let restorer = Restorer {
             began: share.began,

@@ -71,7 +71,8 @@ impl Work {
 impl Spread<'_> {
     /// Takes all accounts through a stage.
     pub(super) async fn run(&self, stage: RestoreStage) -> Result<(), StoreError> {
-        let (nodes, groups) = (self.restorer.service.router.other_nodes(), &self.coverage.groups);
+        let nodes = self.restorer.service.router.other_nodes();
+        let groups = &self.coverage.groups;
         let divisor = (nodes.len() + 1).div_ceil(groups.len().max(1));
         let parts = groups.iter().flat_map(|&group| {
             (0..divisor).map(move |remainder| Part {
@@ -209,8 +210,10 @@ impl Spread<'_> {
         while let Some(part) = work.next_part() {
             let share = self.share_of(part, work);
             let has_exceptions = !share.except.is_empty();
-            let (mut done, mut has_begun) = (BTreeSet::new(), false);
-            let (router, mut client) = (&self.restorer.service.router, self.restorer.progress.clone());
+            let mut done = BTreeSet::new();
+            let mut has_begun = false;
+            let router = &self.restorer.service.router;
+            let mut client = self.restorer.progress.clone();
             let mut steps = router.restore_share(node, share).try_flatten_stream().boxed();
             let outcome = loop {
                 match timeout(SILENCE_MAX, steps.next()).await {
@@ -244,7 +247,8 @@ impl Spread<'_> {
     }
 
     fn share_of(&self, part: Part, work: &Work) -> RestoreShare {
-        let (restorer, excepted) = (self.restorer, work.excepted.iter().copied());
+        let restorer = self.restorer;
+        let excepted = work.excepted.iter().copied();
         RestoreShare {
             request: RestoreRequest {
                 at: restorer.at.map(PointInTime::At),

@@ -58,7 +58,8 @@ impl Restorer {
 
     /// Refuses to create an account that an earlier restore has created, since its old password would work again.
     pub(super) async fn check_not_restored(&self, saved: &Account) -> Result<(), StoreError> {
-        let (id, address) = (saved.id, &saved.address);
+        let id = saved.id;
+        let address = &saved.address;
         match self.successors(|_, saved| saved == id).await?.get(&id) {
             Some((current, _)) if current != address => Err(ambiguous(&format!(
                 "account {id} is already restored, and now named {current}; add `--to {current}`, or `--to {address}` for a \
@@ -165,7 +166,8 @@ pub(super) fn is_served(account: &Account) -> bool {
 }
 
 fn other_account(holder: &Account, saved: AccountId) -> StoreError {
-    let (address, id) = (&holder.address, holder.id);
+    let address = &holder.address;
+    let id = holder.id;
     ambiguous(&format!(
         "{address} is account {id} now, and account {saved} in the backup; add `--to {address}` if both are the same user's, \
          or --to with a new address"

@@ -86,7 +86,8 @@ impl Repository {
     async fn round_trip(&self) -> Probed<()> {
         // Below `clusters/`, a file that cannot be deleted does not make a new destination look foreign.
         let name = format!("probe-{:032x}", u128::from_be_bytes(new_id()));
-        let (path, content) = (Path::from(format!("{CLUSTERS}/{name}")), Bytes::from(name));
+        let path = Path::from(format!("{CLUSTERS}/{name}"));
+        let content = Bytes::from(name);
         step("write a test file", self.put(&path, content.clone())).await?;
         let reading = async {
             if self.get(&path).await? == content {

@@ -281,7 +281,8 @@ impl Repository {
     /// # Errors
     /// [`Error::Superseded`], or when the destination is not writable.
     pub async fn renew_takeover(&self) -> Result<()> {
-        let (names, own) = (self.takeover_files().await?, self.writer.unwrap_or_default());
+        let names = self.takeover_files().await?;
+        let own = self.writer.unwrap_or_default();
         let takeovers = Takeovers::of(&names);
         takeovers.check_current(own)?;
         if own.takeover > Takeover::default() && !takeovers.contains(own.takeover) {
@@ -353,7 +354,8 @@ impl Repository {
     }
 
     async fn ends(&self) -> Result<Vec<Option<Position>>> {
-        let (takeovers, mut ends) = (self.takeovers().await?, Vec::new());
+        let takeovers = self.takeovers().await?;
+        let mut ends = Vec::new();
         for group in self.groups().await? {
             ends.push(self.group(group).end(&takeovers).await?);
         }

@@ -286,7 +286,8 @@ impl ScriptTarget<'_> {
     }
 
     async fn find(&self) -> Result<Option<MessageSnapshot>, StoreError> {
-        let (id, uid) = (self.mailbox, self.uid);
+        let id = self.mailbox;
+        let uid = self.uid;
         let found = self.owner.query(move |rows| {
             let Some(mailbox) = read::mailbox(rows, &MailboxRef::Id(id))? else {
                 return Ok(None);

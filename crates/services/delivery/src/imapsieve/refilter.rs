@@ -57,7 +57,8 @@ impl ImapSieve {
             script_set.may_send &= self.may_submit(caller, &script_set.account)?;
             let id = program.mailbox;
             let context = context_in(sieve, owner, id).await?;
-            let (began, budget) = (Instant::now(), self.filter_budget);
+            let began = Instant::now();
+            let budget = self.filter_budget;
             if program.spent > budget {
                 return Err(StoreError::limit("filtering took too long"));
             }

@@ -72,7 +72,8 @@ impl Inbound {
         let Some(passing) = incoming.passing.filter(|_| decision.refusal.is_none()) else {
             return Ok(());
         };
-        let (is_team, key) = (passing.owner.is_team(), once_key(incoming, "team", ""));
+        let is_team = passing.owner.is_team();
+        let key = once_key(incoming, "team", "");
         let is_filed = is_team && decision.passed_on.is_none() && decision.keeps_it();
         if is_team {
             // The targets' own deliveries run the same scripts, and file it.
@@ -141,7 +142,8 @@ impl Inbound {
         mail: &OutgoingMail,
         targets: &[&FoundTarget],
     ) -> Vec<OutgoingMail> {
-        let (is_team, key) = (incoming.is_for_team(), MessageKey(incoming.identity));
+        let is_team = incoming.is_for_team();
+        let key = MessageKey(incoming.identity);
         let has_local_route = is_team || self.store.feature_level() >= FeatureLevel::IDENTITIES;
         let (local, external): (Vec<&FoundTarget>, Vec<_>) = targets
             .iter()

@@ -38,7 +38,8 @@ impl Incoming<'_> {
         recipients: Vec<OutgoingRecipient>,
         changed: Option<Bytes>,
     ) -> Result<Option<OutgoingMail>, StoreError> {
-        let (header, account) = (self.bytes(0, HEADER_BYTES_MAX).await?, self.account().await?);
+        let header = self.bytes(0, HEADER_BYTES_MAX).await?;
+        let account = self.account().await?;
         let own_address = with_ascii_domain(account.address.as_str());
         if is_looping(&header, &own_address) {
             return Ok(None);

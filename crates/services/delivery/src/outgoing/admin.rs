@@ -86,7 +86,8 @@ impl Outbox {
         QueueCursor { account, after }: QueueCursor,
         filter: QueueFilter,
     ) -> Result<(Vec<QueuedMail>, Option<QueueCursor>), StoreError> {
-        let (now, send_error) = (self.store.steady_now(), self.send_error.lock().clone());
+        let now = self.store.steady_now();
+        let send_error = self.send_error.lock().clone();
         let reached = self.store.environment().expiry_now();
         let limited = self.limited.lock().contains(&account).then(|| LIMITED.to_owned());
         // Redirects and forwards are queued with A-labels.
@@ -274,7 +275,8 @@ impl Outbox {
                 .propose_for(Subject::Account(account), None, Command::Outgoing(settle))
                 .await?;
             self.count_removal(account, Some(number));
-            let (number, sender) = (number.0, mail.sender.as_str());
+            let number = number.0;
+            let sender = mail.sender.as_str();
             tracing::info!(
                 target: LOG_TARGET, %account, number, sender, discarded = removal.discard,
                 "an administrator removed a message from the outgoing queue"

@@ -92,7 +92,8 @@ impl Outbox {
         let reader = ReportRecipient::Owner(owner.as_str());
         let report = self.report_for(queue, (reader, outgoing), &failures).await;
         let recipients: Vec<&str> = failures.iter().map(|(to, _)| to.address.as_str()).collect();
-        let (number, recipients) = (outgoing.number.0.to_be_bytes(), recipients.join("\0"));
+        let number = outgoing.number.0.to_be_bytes();
+        let recipients = recipients.join("\0");
         let notice = OwnerNotice {
             bytes: report.message_bytes().into(),
             about: TrackingKey::of(&[b"undelivered", &number, recipients.as_bytes()]),

@@ -111,7 +111,8 @@ fn without_return_path(bytes: Bytes) -> Bytes {
     for field in header_fields(&bytes) {
         let end = begin + field.raw().len();
         if field.name().eq_ignore_ascii_case(b"Return-Path") {
-            let (before, behind) = (bytes.slice(..begin), bytes.slice(end..));
+            let before = bytes.slice(..begin);
+            let behind = bytes.slice(end..);
             return if before.is_empty() {
                 behind
             } else {

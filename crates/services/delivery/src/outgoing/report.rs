@@ -76,7 +76,8 @@ impl Report<'_> {
     /// Returns the report as a message.
     pub(super) fn message_bytes(&self) -> Vec<u8> {
         let name = hex::encode(self.name);
-        let (host, date) = (self.host_name, date(self.now));
+        let host = self.host_name;
+        let date = date(self.now);
         let is_failure = self.statuses.iter().any(|(_, status)| status.refusal().is_some());
         let (to, subject, what) = match self.reader {
             ReportRecipient::Sender if is_failure => (

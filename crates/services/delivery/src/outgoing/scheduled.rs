@@ -47,7 +47,8 @@ impl Outbox {
         if pause.is_zero() {
             return Ok(found);
         }
-        (found.next.due, found.oldest) = (now.after(pause.min(RECHECK)), now);
+        found.next.due = now.after(pause.min(RECHECK));
+        found.oldest = now;
         let others = self
             .store
             .read_account(account, |rows| Ok(read::released_queue(rows)?));

@@ -187,7 +187,8 @@ impl Outbox {
     /// outage. Returns whether any mail was given up.
     async fn give_up_overdue(&self, router: &AccountRouter, queue: AccountQueue) -> bool {
         let options = &self.options;
-        let (mut after, mut has_given_up) = (None, false);
+        let mut after = None;
+        let mut has_given_up = false;
         loop {
             let query =
                 move |rows: &dyn ReadRows| read::outgoing_after(rows, after, 1).map_err(StoreError::from);

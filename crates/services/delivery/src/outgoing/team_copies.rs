@@ -66,7 +66,9 @@ impl Outbox {
         let unbound = targets.iter().filter(|target| target.account.is_none());
         let unbound: BTreeSet<_> = unbound.map(|target| target.address.clone()).collect();
         let resolved = join_all(targets.iter_mut().map(|target| resolve(router, target))).await;
-        let (mut external, mut local, mut results) = (Vec::new(), Vec::new(), Vec::new());
+        let mut external = Vec::new();
+        let mut local = Vec::new();
+        let mut results = Vec::new();
         for (found, target) in resolved.into_iter().zip(targets) {
             match found {
                 Ok(None) => external.push(target),
@@ -135,7 +137,8 @@ impl Outbox {
         outgoing: &Outgoing,
         targets: Vec<OutgoingRecipient>,
     ) -> Result<(), StoreError> {
-        let (sender, now) = (&outgoing.mail.sender, self.store.environment().now());
+        let sender = &outgoing.mail.sender;
+        let now = self.store.environment().now();
         let mail = OutgoingMail {
             sender: self
                 .sender_rewriting()
@@ -154,7 +157,8 @@ impl Outbox {
         from: &Outgoing,
         mail: OutgoingMail,
     ) -> Result<(), StoreError> {
-        let (account, number) = (queue.account, from.number);
+        let account = queue.account;
+        let number = from.number;
         let requeue = OutgoingCommand::Requeue {
             number,
             mail: Box::new(mail),
@@ -176,7 +180,8 @@ impl Outbox {
     ) -> Result<(), StoreError> {
         let original = Original::read(&self.store, queue, mail).await?;
         // As after LMTP, the search for a loop begins below the first `Received`.
-        let (host, now) = (&self.options.host_name, date(self.store.environment().now()));
+        let host = &self.options.host_name;
+        let now = date(self.store.environment().now());
         let with = if original.is_international() {
             " with UTF8LMTP"
         } else {

@@ -145,7 +145,8 @@ impl Schedule {
 
     /// Like [`waiting`](Self::waiting), for the queues that another schedule lacks.
     pub(crate) fn waiting_outside(&self, other: &Self, leads: impl Fn(GroupId) -> bool) -> u64 {
-        let (queues, other) = (self.queues.lock(), other.queues.lock());
+        let queues = self.queues.lock();
+        let other = other.queues.lock();
         let own = queues
             .known
             .iter()

@@ -105,7 +105,8 @@ impl SieveFilter {
             Err(error) => return Err(error),
         }
         if self.options.subscribes_created {
-            let (name, subscribed) = (name.clone(), true);
+            let name = name.clone();
+            let subscribed = true;
             if let Err(error) = change(MailboxCommand::Subscribe { name, subscribed }).await {
                 tracing::warn!(account = %user.account, %error, "failed to subscribe a mailbox that a script created");
             }

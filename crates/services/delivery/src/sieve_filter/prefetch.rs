@@ -36,7 +36,8 @@ impl Prefetched {
             Extension::Mboxmetadata,
             Extension::SpecialUse,
         ]);
-        let (account, detail_names) = (incoming.account, incoming.detail_names.clone());
+        let account = incoming.account;
+        let detail_names = incoming.detail_names.clone();
         let known = incoming.query(move |rows| {
             let found = annotations
                 .iter()

@@ -229,7 +229,8 @@ impl Site {
 pub fn format_diagnostics(file: &Path, errors: &CompileErrors) -> impl Iterator<Item = String> {
     let all = errors.all().iter();
     all.map(|error| {
-        let (line, column) = (error.line, error.column);
+        let line = error.line;
+        let column = error.column;
         format!("{}:{line}:{column}: {}", file.display(), error.message)
     })
 }
@@ -250,7 +251,8 @@ fn read(directory: &Path) -> Files {
 fn find(directory: &Path, below: &Path, files: &mut Files) -> io::Result<()> {
     for entry in fs::read_dir(directory.join(below))? {
         let entry = entry?;
-        let (name, file) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let file = entry.path();
         let path = below.join(&name);
         // Kubernetes and editors keep their own files under such names.
         if name.as_encoded_bytes().starts_with(b".") {

@@ -23,7 +23,8 @@ impl SieveFilter {
         follows_own: bool,
     ) -> Result<InventoryItem, StoreError> {
         let mut open = vec![(Location::Personal, name.to_owned())];
-        let (mut seen, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        let mut seen = BTreeSet::new();
+        let mut targets = BTreeSet::new();
         let mut replies = false;
         while let Some((location, name)) = open.pop() {
             let is_personal = location == Location::Personal;

@@ -37,7 +37,8 @@ impl TrackingLookup {
         }
         let mut is_known = Ok(false);
         if let Some((store, account)) = &self.source {
-            let (group, now) = (store.group_of(*account), store.steady_now());
+            let group = store.group_of(*account);
+            let now = store.steady_now();
             let subject = Subject::Account(*account);
             store
                 .replication()

@@ -81,12 +81,14 @@ impl Transfers {
         transfer: Transfer,
         failures: u32,
     ) -> Result<(), StoreError> {
-        let (to, number) = (transfer.to, transfer.number);
+        let to = transfer.to;
+        let number = transfer.number;
         let id = TransferId {
             from: queue.account,
             number,
         };
-        let (fallback, mailbox) = (transfer.fallback.clone(), transfer.payload.mailbox.clone());
+        let fallback = transfer.fallback.clone();
+        let mailbox = transfer.payload.mailbox.clone();
         let event = Box::new(describe(&transfer));
         let copied = self.copy_contents(router, queue, transfer).await;
         let is_in_the_way =

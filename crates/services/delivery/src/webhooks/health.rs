@@ -55,7 +55,8 @@ impl Attempts {
     pub(super) fn record(&self, error: Option<&WebhookError>, is_retry: bool, now: Timestamp) {
         let mut counts = self.counts.lock();
         let Some(error) = error.map(WebhookError::detail) else {
-            (counts.accepted, counts.failed_in_a_row) = (counts.accepted + 1, 0);
+            counts.accepted += 1;
+            counts.failed_in_a_row = 0;
             counts.last_accepted = Some(now);
             return;
         };
@@ -86,7 +87,8 @@ impl Attempts {
     pub(super) fn count_dropped(&self, events: u64, now: Timestamp) {
         if events > 0 {
             let mut counts = self.counts.lock();
-            (counts.dropped, counts.last_dropped) = (counts.dropped + events, Some(now));
+            counts.dropped += events;
+            counts.last_dropped = Some(now);
         }
     }
 }
@@ -102,7 +104,8 @@ impl Webhooks {
         let (waiting, oldest) = self
             .schedule
             .waiting(|group| self.store.replication().leads(group));
-        let (now, counts) = (self.store.steady_now(), self.attempts.counts.lock());
+        let now = self.store.steady_now();
+        let counts = self.attempts.counts.lock();
         let since = |time: Timestamp| Duration::from_millis(now.0.saturating_sub(time.0));
         WebhookHealth {
             waiting,

@@ -218,11 +218,9 @@ impl<'a> Tests<'a> {
     }
 
     fn passes(&mut self, test: &'a KeywordTest, entry: &Entry) -> bool {
-        let (view, keyword, needs_all) = (
-            self.view,
-            test.keyword.as_str(),
-            test.scope == KeywordScope::AllInThread,
-        );
+        let view = self.view;
+        let keyword = test.keyword.as_str();
+        let needs_all = test.scope == KeywordScope::AllInThread;
         let Some(thread) = entry.thread().filter(|_| test.scope != KeywordScope::Email) else {
             return view.has_keyword(entry, keyword);
         };
@@ -290,7 +288,8 @@ fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted: usize) -> 
 }
 
 fn matching_rows<'a>(view: &'a View, query: &'a EmailQuery, findings: &'a Findings) -> Vec<Row<'a>> {
-    let (mut tests, mut rows) = (Tests::new(view, Some(findings)), Vec::new());
+    let mut tests = Tests::new(view, Some(findings));
+    let mut rows = Vec::new();
     for (id, entry) in candidates(view, &query.filter) {
         if tests.holds(&query.filter, id, entry) == Some(true) {
             let passed =

@@ -19,7 +19,8 @@ use super::{Entry, MailboxEntry, Unstamped, View, VisibleCopy};
 impl View {
     /// Applies the changes of the messages. It starts again if the index is not the one that it knows, and returns whether it has.
     pub(crate) fn refresh(&mut self, rows: &dyn ReadRows) -> Result<bool, StoreError> {
-        let (account, header) = (tables::account(rows)?, read::email_index(rows)?);
+        let account = tables::account(rows)?;
+        let header = read::email_index(rows)?;
         let scope = self.shared.as_ref().map(|shared| Arc::clone(&shared.scope));
         let is_void = self.modseq.take().is_none_or(|known| known > account.modseq) || !self.follows(&header);
         if is_void {
@@ -30,7 +31,8 @@ impl View {
             }
         }
         self.refresh_mailboxes(rows, account.id, scope.as_deref())?;
-        (self.modseq, self.has_changed_mailboxes) = (Some(account.modseq), true);
+        self.modseq = Some(account.modseq);
+        self.has_changed_mailboxes = true;
         Ok(is_void)
     }
 
@@ -41,7 +43,8 @@ impl View {
         account: AccountId,
         scope: Option<&Scope>,
     ) -> Result<(), StoreError> {
-        let (orders, tree) = (sort_orders(rows, account)?, read::mailbox_tree(rows)?);
+        let orders = sort_orders(rows, account)?;
+        let tree = read::mailbox_tree(rows)?;
         let is_shown = |mailbox: &Mailbox| {
             !mailbox.is_virtual && scope.is_none_or(|scope| scope.0.contains_key(&mailbox.id))
         };
@@ -76,8 +79,8 @@ impl View {
             let id = stored.id;
             self.refresh_mailbox(rows, stored, scope.is_none_or(|scope| scope.shows_messages(id)))?;
             if let Some(entry) = self.mailboxes.get_mut(&id).filter(|_| scope.is_none()) {
-                (entry.is_subscribed, entry.sort_order) =
-                    (is_subscribed, orders.get(&id).copied().unwrap_or(0));
+                entry.is_subscribed = is_subscribed;
+                entry.sort_order = orders.get(&id).copied().unwrap_or(0);
             }
         }
         Ok(())
@@ -112,7 +115,8 @@ impl View {
         stored: Mailbox,
         is_readable: bool,
     ) -> Result<(), StoreError> {
-        let (id, newest) = (stored.id, stored.highest_modseq);
+        let id = stored.id;
+        let newest = stored.highest_modseq;
         let since = self
             .mailboxes
             .get(&id)
@@ -140,9 +144,12 @@ impl View {
     }
 
     fn set_copy(&mut self, mailbox: MailboxId, state: &MessageState, record: &MessageRecord) {
-        let (id, uid, flags) = (record.email_id, state.uid, state.flags);
+        let id = record.email_id;
+        let uid = state.uid;
+        let flags = state.flags;
         let entry = self.changing(id);
-        (entry.size, entry.received) = (record.size, record.internal_date.seconds);
+        entry.size = record.size;
+        entry.received = record.internal_date.seconds;
         match entry
             .copies
             .binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid))

@@ -57,7 +57,8 @@ impl View {
     pub(crate) fn confirm(&mut self, header: &IndexHeader) -> bool {
         let is_own = header.previous == self.header.version;
         if is_own {
-            (self.header, self.is_ahead) = (*header, false);
+            self.header = *header;
+            self.is_ahead = false;
         }
         is_own
     }
@@ -190,7 +191,8 @@ fn change(of: ObjectType, kind: ChangeKind, id: ObjectId) -> Change {
 
 fn indexed(mailbox: &CountedMailbox, own_name: &str) -> IndexedMailbox {
     let bytes = |numbers: [u32; 4]| numbers.map(u32::to_le_bytes).concat();
-    let (parent, counts) = (mailbox.parent.map_or(0, |parent| parent.0), mailbox.counts);
+    let parent = mailbox.parent.map_or(0, |parent| parent.0);
+    let counts = mailbox.counts;
     let properties = bytes([
         parent,
         mailbox.special_use.0.into(),

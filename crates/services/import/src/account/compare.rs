@@ -17,7 +17,9 @@ pub(super) struct Expected {
 
 /// Returns the mismatches.
 pub(super) fn compare(expected: &[Expected], held: &Contents) -> Vec<ImportError> {
-    let (mut missing, mut flags, mut sizes) = (UidSet::new(), UidSet::new(), UidSet::new());
+    let mut missing = UidSet::new();
+    let mut flags = UidSet::new();
+    let mut sizes = UidSet::new();
     for message in expected {
         let Some(held) = held.get(&message.uid) else {
             missing.insert(message.uid);

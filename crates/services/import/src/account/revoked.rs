@@ -53,7 +53,8 @@ impl Context {
         let is_from_sieve = coverage.options.scripts.is_some();
         // An edited script keeps its record, so that later runs also recognize the edit.
         for item in items.into_iter().filter(|item| !local.edited.contains(item)) {
-            let (record, here) = (records.get(&item).copied(), after.get(&item).copied());
+            let record = records.get(&item).copied();
+            let here = after.get(&item).copied();
             let written_digest = record
                 .and_then(|record| record.written_digest)
                 .filter(|value| Some(*value) == here);
@@ -100,7 +101,8 @@ impl Context {
         records: &BTreeMap<Item, ItemRecord>,
         here: &Values,
     ) -> LocalScripts {
-        let (mut edited, mut imported) = (BTreeSet::new(), BTreeSet::new());
+        let mut edited = BTreeSet::new();
+        let mut imported = BTreeSet::new();
         for (item, value) in here.iter().filter(|(item, _)| matches!(item, Item::Script(_))) {
             let written_digest = records.get(item).and_then(|record| record.written_digest);
             let is_edited = written_digest.is_some_and(|old| old != *value);
@@ -283,7 +285,8 @@ impl Context {
             if id.is_none() && mailbox.is_some() {
                 continue;
             }
-            let (status, mailbox) = (self.account.status(id).await?, mailbox.map(str::to_owned));
+            let status = self.account.status(id).await?;
+            let mailbox = mailbox.map(str::to_owned);
             for grant in &status.rights {
                 let to = grant.to.as_ref().map(Address::to_string);
                 values.insert(

@@ -124,7 +124,9 @@ impl AccountWriter {
             Some(id) => context.account.status(Some(id)).await?,
             None => ImportStatus::default(),
         };
-        let (mut uids, mut superseded, mut others) = (UidMap::new(), Vec::new(), Vec::new());
+        let mut uids = UidMap::new();
+        let mut superseded = Vec::new();
+        let mut others = Vec::new();
         for record in status.origins {
             match &origin {
                 Some(own) if *own == record.origin => uids = record.uids,
@@ -202,7 +204,8 @@ impl AccountWriter {
         let Some(mailbox) = self.id.filter(|_| !self.uids.is_empty()) else {
             return Ok(());
         };
-        let (context, known) = (Arc::clone(&self.context), self.uids.clone());
+        let context = Arc::clone(&self.context);
+        let known = self.uids.clone();
         let has_state = self.seen.is_some();
         let messages = (&known, listed, self.contents().await?);
         let uids = stale((&context.account, mailbox), source, messages, has_state).await?;
@@ -429,7 +432,8 @@ impl Writer for AccountWriter {
         }
         self.check_superseded(id, is_complete, &mut outcome).await?;
         // A missing message can keep its UID in a later run only while UIDNEXT stays below it.
-        let (uid_next, highest_modseq) = (numbers.uid_next.filter(|_| is_complete), numbers.highest_modseq);
+        let uid_next = numbers.uid_next.filter(|_| is_complete);
+        let highest_modseq = numbers.highest_modseq;
         match &self.protocol {
             Protocol::Tracked(origin) => {
                 let finish = ImportStep::Finish {

@@ -43,7 +43,8 @@ pub(super) async fn adopt(
     source: &dyn Source,
     inventory: &AccountInventory,
 ) -> Result<Manifest, ImportError> {
-    let (layout, account) = (manifest.layout, manifest.account.clone());
+    let layout = manifest.layout;
+    let account = manifest.account.clone();
     let refusal = |why: String| {
         let reason = format!(
             "it is not empty, has no {MANIFEST} file, and is not recognized as an earlier export of {account}: {why}; move it \
@@ -51,7 +52,9 @@ pub(super) async fn adopt(
         );
         refuse(root, reason)
     };
-    let (mut equal, mut current, mut all) = (0, 0, 0);
+    let mut equal = 0;
+    let mut current = 0;
+    let mut all = 0;
     for found in &inventory.mailboxes {
         let key = layout.path(&found.name);
         let path = root.join(&key);
@@ -154,7 +157,8 @@ async fn compare(exported: &Exported, reader: &mut dyn Reader) -> Result<(UidSet
         .numbers()
         .uid_next
         .map(|next| UidSet::range(next, Uid::MAX));
-    let (mut equal, mut different) = (UidSet::new(), uids.intersection(&unassigned.unwrap_or_default()));
+    let mut equal = UidSet::new();
+    let mut different = uids.intersection(&unassigned.unwrap_or_default());
     read_each(reader, &uids, |uid, bytes| {
         if exported.messages.get(&uid) == Some(&fingerprint(bytes)) {
             equal.insert(uid)
@@ -170,7 +174,8 @@ async fn compare(exported: &Exported, reader: &mut dyn Reader) -> Result<(UidSet
 pub(super) fn leftovers(root: &Path, directory: &Path, manifest: &Manifest) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let (name, Ok(found)) = (name.as_encoded_bytes(), entry.metadata()) else {
             continue;
         };

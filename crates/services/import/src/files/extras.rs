@@ -89,7 +89,8 @@ impl ExtrasWriter<'_> {
     }
 
     fn subscriptions(&mut self, extras: &AccountExtras) -> Option<u64> {
-        let (layout, earlier) = (self.manifest.layout, self.manifest.extras.subscriptions_digest);
+        let layout = self.manifest.layout;
+        let earlier = self.manifest.extras.subscriptions_digest;
         let mailboxes = self
             .manifest
             .mailboxes

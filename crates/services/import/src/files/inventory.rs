@@ -174,7 +174,8 @@ impl InventoryBuilder {
     }
 
     fn name_mailboxes(&mut self, subscriptions: Option<BTreeSet<MailboxName>>) {
-        let (mut names, mut unmatched) = (Names::default(), subscriptions.clone().unwrap_or_default());
+        let mut names = Names::default();
+        let mut unmatched = subscriptions.clone().unwrap_or_default();
         for mut candidate in std::mem::take(&mut self.candidates) {
             if let Some(record) = self.records.get(&candidate.path) {
                 candidate.levels = record.name.split('/').map(str::to_owned).collect();

@@ -182,7 +182,8 @@ impl Manifest {
 
     /// Rewrites the file without superseded lines.
     pub(super) fn rewrite(&self, root: &Path) -> io::Result<()> {
-        let (account, layout) = (self.account.clone(), self.layout);
+        let account = self.account.clone();
+        let layout = self.layout;
         let mailboxes = self.mailboxes.iter();
         let mailboxes = mailboxes.map(|(path, record)| Line::Mailbox(path.clone(), Some(record.clone())));
         let lines = [

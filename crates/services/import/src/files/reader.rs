@@ -123,7 +123,8 @@ impl<L: Location> MailboxInventory<L> {
             .max(self.uid_next);
         let missing = self.messages.iter().filter(|one| one.uid.is_none()).count() as u64;
         if missing > 0 && last.is_some_and(|last| u64::from(last.get()) + missing >= u64::from(u32::MAX)) {
-            (self.uid_validity, self.uid_next) = (None, None);
+            self.uid_validity = None;
+            self.uid_next = None;
             self.messages.iter_mut().for_each(|one| one.uid = None);
             let reason = "its UIDs are exhausted, so the messages were renumbered";
             self.findings.push(Finding::changed(&self.key, reason));
@@ -165,7 +166,8 @@ impl<L: Location> Reader for FileReader<L> {
             Uidls::Discarded | Uidls::Gmail => return Ok(()),
             Uidls::Form(form) => self.computed_uidls(*form),
             Uidls::Listed(server) => {
-                let (all, mut sizes) = (self.messages.keys().copied().collect(), Vec::new());
+                let all = self.messages.keys().copied().collect();
+                let mut sizes = Vec::new();
                 read_each(self, &all, |uid, content| sizes.push((uid, content.len() as u64))).await?;
                 uidl::matched(&server.list().await?, &sizes)
             }
@@ -210,7 +212,8 @@ impl<L: Location> Reader for FileReader<L> {
 type Chunk = Vec<(Uid, NamedFlags, Result<Option<Content>, ImportError>)>;
 
 fn read_chunk<L: Location>(wanted: &mut impl Iterator<Item = (Uid, Listed<L>)>) -> Chunk {
-    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut bytes = 0;
     while bytes < CHUNK_BYTES
         && let Some((uid, listed)) = wanted.next()
     {

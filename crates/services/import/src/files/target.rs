@@ -160,7 +160,8 @@ impl Export {
                 name: found.name.to_string(),
                 ..MailboxRecord::default()
             });
-            (record.special_use, record.subscribed) = (found.special_use.0, found.subscribed);
+            record.special_use = found.special_use.0;
+            record.subscribed = found.subscribed;
         }
         if mode == Mode::Write {
             manifest
@@ -266,7 +267,8 @@ impl Export {
         if let Some(earlier) = earlier.filter(|earlier| *earlier != validity)
             && !self.files(name, earlier)?.present().is_empty()
         {
-            let (earlier, validity) = (earlier.get(), validity.get());
+            let earlier = earlier.get();
+            let validity = validity.get();
             let reason = format!(
                 "it holds an earlier mailbox of this name (UIDVALIDITY {earlier}, now {validity}); move it away and run again"
             );

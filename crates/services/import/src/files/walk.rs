@@ -76,7 +76,8 @@ impl Walk {
         listed.sort_by_cached_key(fs::DirEntry::file_name);
         let mut entries = Vec::new();
         for entry in listed {
-            let (name, path) = (entry.file_name().into_vec(), entry.path());
+            let name = entry.file_name().into_vec();
+            let path = entry.path();
             if self.handled.contains(&path) || manifest::is_own(&name) || write::is_temporary(&name) {
                 continue;
             }

@@ -167,7 +167,9 @@ pub(crate) struct Tree {
 impl Tree {
     /// Combines the LIST and LSUB responses.
     pub(crate) fn of(namespaces: &Namespaces, listed: Vec<Listed>, subscribed: &[Listed]) -> Self {
-        let (mut tree, mut names, mut known) = (Self::default(), Names::default(), BTreeSet::new());
+        let mut tree = Self::default();
+        let mut names = Names::default();
+        let mut known = BTreeSet::new();
         let subscriptions: BTreeSet<&Bytes> = subscribed.iter().map(|one| &one.name).collect();
         let separator = listed.iter().find_map(|one| one.delimiter).map(char::from);
         let mut roots = namespaces.roots(separator.unwrap_or('/'));

@@ -109,7 +109,8 @@ impl MailboxReader {
         each: impl FnMut(Vec<Value>) + Send,
     ) -> Result<(), ImportError> {
         self.is_idle = false;
-        let (connection, name) = (self.connection()?, command.name);
+        let connection = self.connection()?;
+        let name = command.name;
         let tag = connection.begin(command).await?;
         let ended = connection.end_each(name, &tag, each).await;
         self.is_idle = matches!(ended, Ok(_) | Err(ImportError::Refused { .. }));
@@ -205,7 +206,9 @@ impl MailboxReader {
         waiting: &mut VecDeque<UidSet>,
         order: &mut ReorderBuffer<'_>,
     ) -> Result<Uid, ImportError> {
-        let (mut open, mut last_requested, mut has_gap) = (VecDeque::new(), Uid::MIN, false);
+        let mut open = VecDeque::new();
+        let mut last_requested = Uid::MIN;
+        let mut has_gap = false;
         loop {
             while open.len() < PIPELINE_DEPTH
                 && !has_gap
@@ -297,8 +300,10 @@ impl Reader for MailboxReader {
             None => ("1:* (FLAGS)".to_owned(), true),
         };
         let is_gmail_archive = self.is_gmail_archive;
-        let (mut messages, mut gone) = (BTreeMap::new(), UidSet::new());
-        let (mut answered, mut expunged) = (UidSet::new(), 0);
+        let mut messages = BTreeMap::new();
+        let mut gone = UidSet::new();
+        let mut answered = UidSet::new();
+        let mut expunged = 0;
         let read = |values: Vec<Value>| {
             expunged += u64::from(matches!(values.as_slice(), [_, word] if word.is("EXPUNGE")));
             if let [first, .., Value::Atom(set)] = values.as_slice()
@@ -328,7 +333,8 @@ impl Reader for MailboxReader {
     }
 
     async fn read(&mut self, uids: &UidSet, batches: &mut Batches) -> Result<(), ImportError> {
-        let (mut waiting, mut order) = (VecDeque::from(chunks(uids)), ReorderBuffer::new(uids, batches));
+        let mut waiting = VecDeque::from(chunks(uids));
+        let mut order = ReorderBuffer::new(uids, batches);
         while !waiting.is_empty() {
             self.is_idle = false;
             let last_requested = self.read_many(&mut waiting, &mut order).await?;

@@ -94,7 +94,8 @@ impl Acl {
                 .unwrap_or_default()
         };
         for entry in entries.chunks(2) {
-            let (name, letters) = (text(entry.first()), text(entry.get(1)));
+            let name = text(entry.first());
+            let letters = text(entry.get(1));
             let denied = name.strip_prefix('-');
             let name = denied.unwrap_or(&name);
             // On this server the owner always has all rights.

@@ -238,7 +238,8 @@ impl ImapWriter {
         // The connection is not reused: some servers refuse to append to a mailbox that is open read-only.
         let mut connection = self.pool.take().await?;
         let wanted = with_crlf(message.content.to_vec());
-        let (larger, smaller) = (message.content.len().saturating_sub(1), wanted.len() + 1);
+        let larger = message.content.len().saturating_sub(1);
+        let smaller = wanted.len() + 1;
         let search = async {
             connection.run(Command::new("EXAMINE").string(&self.name)).await?;
             let keys = format!("UID {floor}:* LARGER {larger} SMALLER {smaller}");

@@ -181,7 +181,8 @@ fn listed(line: &[u8]) -> Option<(Uid, &[u8], Option<Uidl>)> {
         .ok()
         .and_then(Uid::new)?;
     let mut rest = line.get(space + 1..)?;
-    let (mut uidl, mut position) = (None, None);
+    let mut uidl = None;
+    let mut position = None;
     while let Some((letter, word)) = rest
         .split_first()
         .filter(|(letter, _)| letter.is_ascii_uppercase())

@@ -69,7 +69,8 @@ impl Source for MaildirSource {
     }
 
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
-        let (folder, state) = (path_of(mailbox), self.state.clone());
+        let folder = path_of(mailbox);
+        let state = self.state.clone();
         let record = self.records.lock().get(&folder).cloned();
         blocking(move || inventory(&folder)?.open(&state, record.as_ref())).await
     }
@@ -207,7 +208,8 @@ fn flags(metadata: &MaildirMetadata, path: &Path) -> (NamedFlags, Vec<Alteration
         return (status.flags.clone(), status.alterations());
     }
     let file = path.file_name().unwrap_or_default().as_encoded_bytes();
-    let (mut names, mut unknown) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut unknown = Vec::new();
     for letter in name::letters(file).unwrap_or_default() {
         let name = match letter {
             b'D' => Some("\\Draft"),

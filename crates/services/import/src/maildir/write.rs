@@ -65,7 +65,8 @@ impl MaildirFiles {
             return Ok(None);
         }
         let metadata = MaildirMetadata::read(folder).map_err(io::Error::other)?;
-        let (mut messages, mut incomplete) = (BTreeMap::new(), Vec::new());
+        let mut messages = BTreeMap::new();
+        let mut incomplete = Vec::new();
         for entry in list(&folder.join("cur"))?
             .into_iter()
             .chain(list(&folder.join("new"))?)
@@ -237,7 +238,8 @@ impl MailboxFiles for MaildirFiles {
     }
 
     fn finish(&mut self, uid_next: Option<Uid>) -> io::Result<()> {
-        let (path, text) = (self.folder.join(UIDLIST), self.uidlist_text(uid_next));
+        let path = self.folder.join(UIDLIST);
+        let text = self.uidlist_text(uid_next);
         self.uidlist = None;
         if fs::read(&path)? == text.as_bytes() {
             Ok(())

@@ -145,7 +145,8 @@ impl Encoding {
     /// mutt or Dovecot have added since.
     pub(super) fn decode(&self, text: &[u8]) -> bytes::Bytes {
         let mut message = Vec::with_capacity(text.len());
-        let (mut is_header, mut is_dropped) = (true, false);
+        let mut is_header = true;
+        let mut is_dropped = false;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             is_header &= !is_blank(line);
             is_dropped = is_header && (is_status(line) || (is_dropped && is_continuation(line)));

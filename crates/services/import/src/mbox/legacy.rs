@@ -36,7 +36,10 @@ pub(crate) fn read(
     file: &mut impl BufRead,
     mut each: impl FnMut(MessageWithContent, u64, usize),
 ) -> io::Result<Option<UidValidity>> {
-    let (mut text, mut line, mut offset, mut validity) = (Vec::new(), Vec::new(), 0, None);
+    let mut text = Vec::new();
+    let mut line = Vec::new();
+    let mut offset = 0;
+    let mut validity = None;
     if !file.fill_buf()?.starts_with(SEPARATOR) {
         return Ok(None);
     }

@@ -126,8 +126,10 @@ pub(super) fn is_takeout(file: &mut (impl BufRead + Seek)) -> io::Result<bool> {
 /// Scans a whole file.
 pub(super) fn scan(file: &mut (impl BufRead + Seek)) -> io::Result<Contents> {
     let mut scanner = Scanner::new(file)?;
-    let (mut contents, mut copies) = (Contents::default(), HashMap::new());
-    let (mut base, mut next) = (None, scanner.first()?);
+    let mut contents = Contents::default();
+    let mut copies = HashMap::new();
+    let mut base = None;
+    let mut next = scanner.first()?;
     while let Some(from) = next {
         let start = scanner.position.offset;
         let header = scanner.header()?;
@@ -171,7 +173,8 @@ pub(super) fn scan(file: &mut (impl BufRead + Seek)) -> io::Result<Contents> {
 impl Contents {
     /// Keeps only UIDs that ascend and were assigned according to the first message: senders write `X-UID` too.
     fn check_uids(&mut self, base: Option<(UidValidity, u32)>) {
-        let (mut previous, last) = (0, base.map_or(0, |(_, last)| last));
+        let mut previous = 0;
+        let last = base.map_or(0, |(_, last)| last);
         for entry in &mut self.entries {
             entry.uid = entry.uid.filter(|uid| previous < uid.get() && uid.get() <= last);
             previous = entry.uid.map_or(previous, Uid::get);
@@ -212,7 +215,8 @@ impl Entry {
 /// Returns the part of a header that survives changes of flags. State files hold digests of it, so for an existing kind of file
 /// it must not change: the next run would import every message again.
 fn stable_header(header: &[u8], writer: &Writer) -> Vec<u8> {
-    let (mut stable, mut is_dropped) = (Vec::new(), false);
+    let mut stable = Vec::new();
+    let mut is_dropped = false;
     let is_labels =
         |name: &[u8]| matches!(writer, Writer::Takeout(_)) && is_one_of(name, &["x-gmail-labels"]);
     for line in header.split_inclusive(|byte| *byte == b'\n') {
@@ -314,7 +318,8 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
                 .line
                 .strip_prefix("\u{feff}".as_bytes())
                 .unwrap_or(&self.line);
-            let (from, is_empty) = (FromLine::parse(line), line.trim_ascii().is_empty());
+            let from = FromLine::parse(line);
+            let is_empty = line.trim_ascii().is_empty();
             if let Some(from) = from {
                 let needed = match (is_start, from.is_well_formed()) {
                     (true, true) => Some(Following::Text),
@@ -338,7 +343,8 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
 
     /// Reads a header, up to but without its blank line.
     fn header(&mut self) -> io::Result<Vec<u8>> {
-        let (mut header, mut has_field) = (Vec::new(), false);
+        let mut header = Vec::new();
+        let mut has_field = false;
         while let Some(before) = self.next_line()? {
             let is_next = has_field && FromLine::parse(&self.line).is_some_and(|from| from.date.is_some());
             let is_cut = self.position.offset - before.offset > self.line.len() as u64;
@@ -366,7 +372,8 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
         };
         let is_ours = matches!(status.writer, Writer::Facteur(_));
         let mut end = if is_ours { header_end.offset } else { start.offset };
-        let (mut follows_blank, mut next) = (has_body, None);
+        let mut follows_blank = has_body;
+        let mut next = None;
         while let Some(before) = self.next_line()? {
             let is_after_blank = std::mem::replace(&mut follows_blank, is_blank(&self.line));
             next = match (FromLine::parse(&self.line), counted) {
@@ -435,7 +442,9 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
     /// Classifies the next lines without consuming them.
     fn following(&mut self) -> io::Result<Following> {
         let here = self.position;
-        let (mut following, mut fields, mut common) = (Following::Field, 0, 0);
+        let mut following = Following::Field;
+        let mut fields = 0;
+        let mut common = 0;
         while following == Following::Field && self.next_line()?.is_some() && !is_blank(&self.line) {
             let is_second_envelope = self.position.lines == here.lines + 1 && is_envelope(&self.line);
             match field_name(&self.line) {

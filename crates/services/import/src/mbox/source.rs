@@ -125,7 +125,8 @@ impl MboxSource {
             inventory.messages = labelled;
         } else {
             let contents = scan_file(path).map_err(ImportError::file(path))?;
-            (inventory.uid_validity, inventory.uid_next) = (contents.uid_validity, contents.uid_next);
+            inventory.uid_validity = contents.uid_validity;
+            inventory.uid_next = contents.uid_next;
             inventory.findings = findings(path, &contents);
             inventory.messages = listed(path, contents).collect();
         }
@@ -141,7 +142,8 @@ impl Source for MboxSource {
     }
 
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
-        let (source, path) = (self.clone(), path_of(mailbox));
+        let source = self.clone();
+        let path = path_of(mailbox);
         blocking(move || source.open_file(&path)).await
     }
 }
@@ -199,7 +201,8 @@ fn findings(path: &Path, contents: &Contents) -> Vec<Finding> {
 
 /// Replaces the Takeout files among the candidates by one candidate for each label.
 fn split_takeout(root: &Path, builder: &mut InventoryBuilder) -> Labels {
-    let (mut messages, mut seen) = (Vec::new(), HashSet::new());
+    let mut messages = Vec::new();
+    let mut seen = HashSet::new();
     for candidate in std::mem::take(&mut builder.candidates) {
         // A file that cannot be read fails when its mailbox is opened.
         let is_takeout = File::open(&candidate.path).and_then(|file| is_takeout(&mut BufReader::new(file)));
@@ -243,7 +246,8 @@ fn file_by_labels(root: &Path, mut messages: Vec<Listed<InFile>>, builder: &mut 
     let mut mailboxes: BTreeMap<String, (SpecialUse, Vec<Listed<InFile>>)> = BTreeMap::new();
     for (mut message, labels) in messages.into_iter().zip(&labels) {
         let filing = takeout::file(labels, language);
-        (message.flags, message.uid) = (filing.flags, None);
+        message.flags = filing.flags;
+        message.uid = None;
         for (name, special_use) in filing.mailboxes {
             let (known, filed) = mailboxes.entry(name).or_insert((SpecialUse::NONE, Vec::new()));
             known.0 |= special_use.0;
@@ -270,7 +274,8 @@ impl Location for InFile {
     }
 
     fn read(&self) -> Result<Option<Content>, ImportError> {
-        let (entry, length) = (&self.entry, self.entry.end - self.entry.start);
+        let entry = &self.entry;
+        let length = self.entry.end - self.entry.start;
         if length > MESSAGE_BYTES_MAX {
             return Err(TOO_LARGE);
         }

@@ -96,7 +96,8 @@ impl Status {
             }
             Writer::Facteur(encoding) => {
                 status.read_unix(&fields);
-                (status.length, status.uidl) = (None, encoding.uidl);
+                status.length = None;
+                status.uidl = encoding.uidl;
             }
             Writer::Thunderbird => status.read_thunderbird(&fields),
             Writer::Takeout(_) => {}
@@ -122,7 +123,8 @@ impl Status {
     pub(crate) fn strip(&self, message: &[u8]) -> Vec<u8> {
         let mut added = self.added.clone();
         added.sort_by_key(|range| range.start);
-        let (mut stripped, mut at) = (Vec::with_capacity(message.len()), 0);
+        let mut stripped = Vec::with_capacity(message.len());
+        let mut at = 0;
         for range in added {
             stripped.extend_from_slice(message.get(at..range.start).unwrap_or_default());
             at = range.end;
@@ -148,7 +150,8 @@ impl Status {
         let keywords = take("x-keywords", &|_| true).unwrap_or_default();
         let uid = take("x-uid", &digits);
         let length = take("content-length", &digits);
-        let (base, placeholder) = (take("x-imapbase", &|_| true), take("x-imap", &|_| true));
+        let base = take("x-imapbase", &|_| true);
+        let placeholder = take("x-imap", &|_| true);
         self.added.extend(added);
         self.uid = uid.as_ref().and_then(|uid| Uid::new(uid.parse().ok()?));
         self.uidl = fields.first("x-uidl").as_deref().and_then(Uidl::parse);

@@ -74,7 +74,9 @@ pub(super) struct Filing {
 
 /// Splits the decoded value of `X-Gmail-Labels`. A label that contains a comma or a quote is quoted.
 pub(super) fn split(value: &str) -> Vec<String> {
-    let (mut labels, mut label, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut labels = Vec::new();
+    let mut label = String::new();
+    let mut is_quoted = false;
     let mut characters = value.chars().peekable();
     while let Some(character) = characters.next() {
         match character {
@@ -126,7 +128,9 @@ impl Language {
 /// unknown which label means "unread", so no message is marked as read.
 pub(super) fn file(labels: &[String], language: Option<&Language>) -> Filing {
     let languages = || language.into_iter().chain(LANGUAGES.first());
-    let (mut mailboxes, mut flags, mut is_seen) = (Vec::new(), Vec::new(), language.is_some());
+    let mut mailboxes = Vec::new();
+    let mut flags = Vec::new();
+    let mut is_seen = language.is_some();
     for label in labels {
         let keyword = label
             .strip_prefix("IMAP_")

@@ -70,7 +70,9 @@ impl MboxFile {
             messages.extend(message.uid.map(|uid| (uid, entry)));
         };
         if is_adopted && legacy::read(&mut BufReader::new(&file), add)? == Some(uid_validity) {
-            (mbox.old, mbox.messages, mbox.is_changed) = (Some((file, size)), messages, true);
+            mbox.old = Some((file, size));
+            mbox.messages = messages;
+            mbox.is_changed = true;
             return Ok(Some(mbox));
         }
         let mut contents = scan(&mut BufReader::new(&file))?;
@@ -87,7 +89,8 @@ impl MboxFile {
         mbox.messages = entries
             .filter_map(|entry| Some((entry.uid?, Message::Old(entry))))
             .collect();
-        (mbox.old, mbox.uid_next) = (Some((file, size)), contents.uid_next);
+        mbox.old = Some((file, size));
+        mbox.uid_next = contents.uid_next;
         Ok(Some(mbox))
     }
 

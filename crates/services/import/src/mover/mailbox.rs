@@ -58,7 +58,8 @@ impl Mover<'_> {
         };
         let (gone, outcome) = done.await.inspect_err(|_: &ImportError| {
             if commits_at_finish {
-                (stats.stored, stats.bytes) = (UidSet::new(), 0);
+                stats.stored = UidSet::new();
+                stats.bytes = 0;
             }
         })?;
         let count = gone.len() + outcome.superseded;

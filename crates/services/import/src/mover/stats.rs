@@ -130,7 +130,8 @@ impl MailboxStats {
             bytes: self.bytes,
             findings: Vec::new(),
         };
-        let (mut by_reason, mut rest) = (BTreeMap::<&str, UidSet>::new(), UidSet::new());
+        let mut by_reason = BTreeMap::<&str, UidSet>::new();
+        let mut rest = UidSet::new();
         for uid in self.missing().iter() {
             match self.failed.get(&uid) {
                 Some(reason) => by_reason.entry(reason).or_default().insert(uid),

@@ -79,8 +79,10 @@ impl MailboxSearch<'_> {
                 read::messages(rows, mailbox, &batch, usize::MAX).map_err(StoreError::from)
             });
         let records = lookup.await?;
-        let (store, owner) = (&self.service.store, (self.group, self.account));
-        let (budget, empty) = (self.budget.clone(), blank.clone());
+        let store = &self.service.store;
+        let owner = (self.group, self.account);
+        let budget = self.budget.clone();
+        let empty = blank.clone();
         if !blank.needs_content() {
             let unused = GroupContent::for_scan(store, owner);
             let take = move || budget.spend(|| extract_keys(&records, &unused, empty));

@@ -35,7 +35,9 @@ impl MailboxSearch<'_> {
         if others.is_empty() {
             return Ok(prefiltered);
         }
-        let (mailbox, count, matcher) = (self.mailbox, others.len() as u64, Arc::clone(matcher));
+        let mailbox = self.mailbox;
+        let count = others.len() as u64;
+        let matcher = Arc::clone(matcher);
         let budget = self.budget.clone();
         let lookup = self
             .service

@@ -78,7 +78,9 @@ impl TextIndexes {
             if is_checked {
                 index.check()?;
             }
-            let (mut gone, mut gone_messages, mut messages) = (Vec::new(), 0, 0);
+            let mut gone = Vec::new();
+            let mut gone_messages = 0;
+            let mut messages = 0;
             for owner in index.owners()? {
                 let indexed: Vec<_> = index.lookup(owner, &[])?.messages().collect();
                 let known = indexed.len();

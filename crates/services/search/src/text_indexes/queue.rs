@@ -74,7 +74,8 @@ impl Queue {
         let in_turn = std::iter::successors(self.group_after(self.served), |group| self.group_after(*group));
         let group = in_turn.take(busy.len() + 1).find(|group| !busy.contains(group))?;
         self.served = group;
-        let (mut taken, mut remaining) = (Vec::new(), BATCH_MESSAGES_MAX);
+        let mut taken = Vec::new();
+        let mut remaining = BATCH_MESSAGES_MAX;
         while remaining > 0
             && let Some(key) = self.first_of(group)
         {

@@ -53,7 +53,8 @@ pub(super) fn stream(
             .boxed()
     };
     let batches = if parts.uidl {
-        let (store, location) = (store.clone(), (caller.owner, mailbox));
+        let store = store.clone();
+        let location = (caller.owner, mailbox);
         batches
             .and_then(move |batch| with_uidls(store.clone(), location, batch))
             .boxed()
@@ -78,7 +79,8 @@ fn records_of(
         if wanted.uids.is_empty() {
             return Ok::<_, StoreError>(None);
         }
-        let (mailbox, uids) = (wanted.mailbox, wanted.uids.clone());
+        let mailbox = wanted.mailbox;
+        let uids = wanted.uids.clone();
         let page = store.read_messages(wanted.caller.owner, uids.len(), move |rows| {
             read::messages(rows, mailbox, &uids, PAGE_MESSAGES).map_err(StoreError::from)
         });

@@ -125,7 +125,8 @@ pub(super) async fn local_content(
             message: Some(TicketMessage::of(&record)),
             range,
         });
-    let (located, reader) = (located.collect(), store.clone());
+    let located = located.collect();
+    let reader = store.clone();
     let effort = effort_of(&located);
     let policy = Policy {
         on_missing: OnMissing::Report,
@@ -214,7 +215,8 @@ fn read_all(
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
     let lane = Lane::of(&located);
     let portions = futures::stream::iter(Portions(located));
-    let (first_store, how) = (store.clone(), (policy, lane));
+    let first_store = store.clone();
+    let how = (policy, lane);
     let ahead = portions.map(move |portion| {
         let parts = Arc::new(portion);
         read_portion(first_store.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
@@ -281,7 +283,8 @@ pub struct Part {
 impl LocatedRange {
     /// Returns the number of bytes left to read.
     fn left(&self) -> u32 {
-        let (offset, size) = (self.range.offset, self.message.map_or(0, |message| message.size));
+        let offset = self.range.offset;
+        let size = self.message.map_or(0, |message| message.size);
         offset
             .saturating_add(self.range.length)
             .min(size)
@@ -290,7 +293,8 @@ impl LocatedRange {
 
     /// Cuts the next piece off the range. It lies within one stored chunk.
     fn next_part(&mut self) -> Part {
-        let (offset, left) = (self.range.offset, self.left());
+        let offset = self.range.offset;
+        let left = self.left();
         let length = left.min(CHUNK_BYTES - offset % CHUNK_BYTES);
         self.range.offset += length;
         self.range.length -= length;
@@ -353,7 +357,8 @@ async fn read_parts(
     policy: Policy,
     lane: Lane,
 ) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
-    let (reader, wanted) = (store.clone(), parts.to_vec());
+    let reader = store.clone();
+    let wanted = parts.to_vec();
     let read = move || read_some(&reader, owner.0, &wanted, policy);
     let first = async {
         match lane {
@@ -365,10 +370,8 @@ async fn read_parts(
     if failure.is_some() || chunks.len() == parts.len() {
         return Ok((chunks, failure));
     }
-    let (store, rest) = (
-        store.clone(),
-        parts.get(chunks.len()..).unwrap_or_default().to_vec(),
-    );
+    let store = store.clone();
+    let rest = parts.get(chunks.len()..).unwrap_or_default().to_vec();
     // The time for which a slow client does not poll the stream is no wait for the disk.
     let others = independently(Box::pin(async move {
         let reader = store.clone();
@@ -412,7 +415,8 @@ fn read_some(
     parts: &[Part],
     policy: Policy,
 ) -> (Vec<ContentChunk>, Option<StoreError>) {
-    let (slice, mut chunks) = (TimeSlice::begin(), Vec::with_capacity(parts.len()));
+    let slice = TimeSlice::begin();
+    let mut chunks = Vec::with_capacity(parts.len());
     for part in parts {
         match read_chunk(store, group, part, policy) {
             Ok(chunk) => chunks.push(chunk),

@@ -29,7 +29,8 @@ impl Node {
         caller: &Caller,
         request: &SmallRead,
     ) -> Result<SmallResponse, StoreError> {
-        let (reference, mut response) = (&request.mailbox, SmallResponse::default());
+        let reference = &request.mailbox;
+        let mut response = SmallResponse::default();
         let mut states = 0;
         if request.since == ModSeq::ZERO {
             let named = reference.clone();
@@ -69,10 +70,8 @@ impl Node {
             Ok(read::messages(rows, mailbox, &uids, usize::MAX)?)
         });
         let records = records.await?;
-        let (count, mut batch) = (
-            records.len(),
-            self.with_parts(group, caller, mailbox, records, wanted).await,
-        );
+        let count = records.len();
+        let mut batch = self.with_parts(group, caller, mailbox, records, wanted).await;
         let answered = match batch.last() {
             _ if batch.len() == count => wanted.uids.clone(),
             Some(last) => wanted
@@ -84,7 +83,8 @@ impl Node {
         let fitting = batch.iter().map_while(|FetchedMessage { record, .. }| {
             let length = record.size.saturating_sub(wanted.offset).min(wanted.length);
             room = room.checked_sub(length.max(1))?;
-            let (uid, offset) = (record.uid, wanted.offset);
+            let uid = record.uid;
+            let offset = wanted.offset;
             Some((*record, ContentRange { uid, offset, length }))
         });
         let content = ranges::local_content(&self.store, group, fitting.collect());

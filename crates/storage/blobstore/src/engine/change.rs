@@ -45,7 +45,8 @@ impl Body {
             };
             content.extend(line.encode());
         }
-        let (table_crc, mut len) = (crc32c::crc32c(&content), 0);
+        let table_crc = crc32c::crc32c(&content);
+        let mut len = 0;
         for (raw, stored) in chunks {
             content.extend_from_slice(stored);
             len += raw.len() as u64;

@@ -58,7 +58,8 @@ impl StoredCheckpoint {
         let read = || {
             let head = read_bytes(&*file, 0, HEAD_BYTES).ok()??;
             let mut head = Reader::new(&head);
-            let (len, crc) = (head.u32()?, head.u32()?);
+            let len = head.u32()?;
+            let crc = head.u32()?;
             if u64::from(len) > file.len().ok()? {
                 return None;
             }
@@ -69,7 +70,8 @@ impl StoredCheckpoint {
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        let (magic, salt) = (reader.array()?, reader.u64()?);
+        let magic = reader.array()?;
+        let salt = reader.u64()?;
         let checkpoint = match magic {
             MAGIC => Some(Checkpoint::decode(reader)?),
             EARLIER_MAGIC => None,
@@ -124,7 +126,8 @@ impl Checkpoint {
         let (segment, offset) = self.position;
         put_varints(out, [segment.0, offset, self.runs.len() as u64]);
         for run in &self.runs {
-            let (crc, groups) = (u64::from(run.directory_crc), run.forgotten.len() as u64);
+            let crc = u64::from(run.directory_crc);
+            let groups = run.forgotten.len() as u64;
             put_varints(out, [run.number, run.bytes, crc, groups]);
             put_varints(out, run.forgotten.iter().map(|group| group.0));
         }

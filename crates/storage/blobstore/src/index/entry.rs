@@ -160,9 +160,11 @@ pub(super) fn put_entry(out: &mut Vec<u8>, (key, blob): &Entry) {
 
 /// Decodes those entries of a page whose keys are wanted; `None` if it is malformed.
 pub(super) fn read_entries(page: &[u8], is_wanted: impl Fn(&Key) -> bool) -> Option<Vec<Entry>> {
-    let (mut reader, mut entries) = (Reader::new(page), Vec::new());
+    let mut reader = Reader::new(page);
+    let mut entries = Vec::new();
     while !reader.is_empty() {
-        let (key, len) = (read_key(&mut reader)?, reader.varint()?);
+        let key = read_key(&mut reader)?;
+        let len = reader.varint()?;
         let value = reader.bytes(len.try_into().ok()?)?;
         if !is_wanted(&key) {
         } else if value.is_empty() {

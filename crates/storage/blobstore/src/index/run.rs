@@ -259,7 +259,8 @@ impl RunWriter {
         let Some(&(last, _)) = self.page.last() else {
             return;
         };
-        let (start, mut filter) = (self.buffer.len(), [0; FILTER_BYTES]);
+        let start = self.buffer.len();
+        let mut filter = [0; FILTER_BYTES];
         for entry in self.page.drain(..) {
             filter_bits(&entry.0.1).for_each(|(byte, bit)| filter[byte] |= bit);
             put_entry(&mut self.buffer, &entry);
@@ -288,7 +289,8 @@ impl RunWriter {
 impl PageInfo {
     fn encode(&self) -> Vec<u8> {
         let (group, blob) = self.last;
-        let (len, crc) = (self.len.to_le_bytes(), self.crc.to_le_bytes());
+        let len = self.len.to_le_bytes();
+        let crc = self.crc.to_le_bytes();
         [&group.0.to_le_bytes()[..], &blob.0, &len, &crc, &self.filter].concat()
     }
 
@@ -309,7 +311,9 @@ fn read_directory(file: &dyn DiskFile, info: &RunInfo) -> Option<Vec<PageInfo>> 
     if pages as u64 > info.bytes {
         return None;
     }
-    let (mut directory, mut offset, mut crc) = (Vec::with_capacity(pages), 0, 0);
+    let mut directory = Vec::with_capacity(pages);
+    let mut offset = 0;
+    let mut crc = 0;
     while directory.len() < pages {
         let mut bytes = vec![0; (pages - directory.len()).min(DIRECTORY_STEP) * PAGE_INFO_BYTES];
         let start = info.bytes + (directory.len() * PAGE_INFO_BYTES) as u64;

@@ -43,7 +43,8 @@ impl State {
         if let Some(old) = self.get(&key) {
             blob.summary = blob.summary.or(old.summary);
             if old.touched > blob.touched {
-                (blob.touched, blob.touched_in) = (old.touched, old.touched_in);
+                blob.touched = old.touched;
+                blob.touched_in = old.touched_in;
             }
         }
         self.replace(key, Some(blob));
@@ -52,7 +53,8 @@ impl State {
     pub(crate) fn touch(&mut self, key: &Key, time: UnixSeconds, segment: SegmentId) {
         self.update(key, |blob| {
             if time >= blob.touched {
-                (blob.touched, blob.touched_in) = (time, segment);
+                blob.touched = time;
+                blob.touched_in = segment;
             }
         });
     }

@@ -51,11 +51,13 @@ impl Index {
         (salt, checkpoint): (u64, Option<Checkpoint>),
         options: &BlobStoreOptions,
     ) -> Result<Self> {
-        let (mut state, mut covered) = (State::default(), None);
+        let mut state = State::default();
+        let mut covered = None;
         if let Some(checkpoint) = checkpoint
             && let Some(runs) = open_runs(&files, checkpoint.runs, options.index_verified_bytes_max)?
         {
-            (state.older, state.totals) = (runs.into(), checkpoint.totals.clone());
+            state.older = runs.into();
+            state.totals = checkpoint.totals.clone();
             covered = Some(Frozen(
                 checkpoint.position,
                 checkpoint.totals,
@@ -113,7 +115,8 @@ impl IndexWriter<'_> {
             let Some((group, layers)) = self.index.read().unreleased.first().cloned() else {
                 return Ok(());
             };
-            let (mut cursor, mut totals) = (Cursor::new(&layers, keys_of(group, None)), Totals::default());
+            let mut cursor = Cursor::new(&layers, keys_of(group, None));
+            let mut totals = Totals::default();
             while let Some((key, blob)) = cursor.next()? {
                 blob.inspect(|blob| totals.add(key, blob));
             }
@@ -168,7 +171,10 @@ impl IndexWriter<'_> {
     /// Chooses the newest runs, up to the oldest that is no larger than all before it. Each entry is thereby rewritten,
     /// and each lookup repeated, a logarithmic number of times.
     fn due_merge(&self, layers: &[Layer]) -> Result<Option<Range<usize>>> {
-        let (first, mut pages, mut bytes, mut due) = (unsaved(layers), 0, 0, None);
+        let first = unsaved(layers);
+        let mut pages = 0;
+        let mut bytes = 0;
+        let mut due = None;
         for (at, layer) in layers.iter().enumerate().skip(first) {
             bytes += layer.run().map_or(0, |run| run.info.bytes);
             // The inputs stay until the output is complete, and mail needs space meanwhile.
@@ -182,7 +188,8 @@ impl IndexWriter<'_> {
     }
 
     fn begin_merge(&mut self, layers: &[Layer], inputs: Range<usize>) -> Result<Merge> {
-        let (below, inputs) = (layers.len() - inputs.end, &layers[inputs]);
+        let below = layers.len() - inputs.end;
+        let inputs = &layers[inputs];
         let forgotten = inputs.iter().flat_map(Layer::forgotten).filter(|_| below > 0);
         let info = RunInfo {
             number: self.saved.next_run,
@@ -272,7 +279,8 @@ fn open_runs(
     infos: Vec<RunInfo>,
     verified_bytes_max: u64,
 ) -> Result<Option<Vec<Layer>>> {
-    let (mut layers, mut bytes) = (Vec::new(), 0);
+    let mut layers = Vec::new();
+    let mut bytes = 0;
     for info in infos {
         let number = info.number;
         bytes += info.bytes;

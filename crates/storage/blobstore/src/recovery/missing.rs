@@ -33,10 +33,8 @@ pub(crate) fn record_newest(disk: &dyn Disk, dir: &DiskPath, segment: SegmentId)
 fn recorded_newest(disk: &dyn Disk, dir: &DiskPath) -> Option<SegmentId> {
     let file = disk.open(&dir.join(NEWEST_FILE).ok()?).ok()?;
     let bytes = read_bytes(&*file, 0, 16).ok()??;
-    let (id, inverse) = (
-        u64::from_le_bytes(*bytes.first_chunk()?),
-        u64::from_le_bytes(*bytes.last_chunk()?),
-    );
+    let id = u64::from_le_bytes(*bytes.first_chunk()?);
+    let inverse = u64::from_le_bytes(*bytes.last_chunk()?);
     (id == !inverse).then_some(SegmentId(id))
 }
 
@@ -57,7 +55,8 @@ pub(super) fn find(
                 // The checkpoint has confirmed its length.
                 continue;
             }
-            let (offset, len) = (file.len, files.truncated_bytes(segment, file.len)?);
+            let offset = file.len;
+            let len = files.truncated_bytes(segment, file.len)?;
             if len == 0 {
                 continue;
             }

@@ -52,7 +52,8 @@ impl Replay {
     pub(super) fn log_progress(&self, done: usize, total: usize) {
         let percent = |done: usize| done * 100 / total;
         if total > 1 && done.checked_sub(1).map(percent) != Some(percent(done)) {
-            let (percent, segments) = (percent(done), total);
+            let percent = percent(done);
+            let segments = total;
             match self.start {
                 None => tracing::info!(percent, segments, "rebuilding the blob index from the segments"),
                 Some(_) => tracing::info!(percent, segments, "replaying segments into the blob index"),
@@ -209,7 +210,8 @@ impl Replay {
             segments = gone.len(),
             "searching the blob index for entries of removed segments"
         );
-        let (mut after, mut dropped) = (None, 0);
+        let mut after = None;
+        let mut dropped = 0;
         loop {
             let page = self.index.list(keys_after(after), PAGE_BLOBS)?;
             let Some((last, _)) = page.last() else {

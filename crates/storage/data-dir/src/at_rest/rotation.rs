@@ -77,7 +77,8 @@ impl KeyRotation {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The data keys with which all blobs, and all files, have been rewritten.
-        let (mut bodies, mut all) = (None, None);
+        let mut bodies = None;
+        let mut all = None;
         loop {
             ticks.tick().await;
             let newest = self.blocking(|this| this.refresh_keys()).await?;

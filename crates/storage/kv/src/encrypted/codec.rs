@@ -95,7 +95,8 @@ impl KeyCodec {
             to if to == prefix_end(common).as_ref().map(Vec::as_slice) => prefix_end(&stored),
             _ => return None,
         };
-        let (from, to) = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
+        let from = from.as_ref().map(Vec::as_slice);
+        let to = to.as_ref().map(Vec::as_slice);
         Some(KeyRange::between(from, to))
     }
 

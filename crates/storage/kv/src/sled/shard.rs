@@ -78,7 +78,8 @@ pub(super) fn close(shard: &SledShard, options: &SledOptions) -> Result<(), KvEr
     let Some(instance) = shard.close() else {
         return Ok(());
     };
-    let (directory, shard) = (shard.directory(), shard.id());
+    let directory = shard.directory();
+    let shard = shard.id();
     let Instance { db, generation } = Arc::into_inner(instance).ok_or(KvError::InUse { shard })?;
     let SledStore { tree, unverified } = db;
     let flushed = attempt(|| {

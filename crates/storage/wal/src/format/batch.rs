@@ -103,7 +103,9 @@ pub fn scan_batch(bytes: &[u8], segment: SegmentId, offset: u64) -> BatchScan<'_
 
 /// Returns the frames that are valid, and whether they fill the body exactly.
 fn read_frames(body: &[u8], body_offset: u64) -> (Vec<(u64, usize, Frame<'_>)>, bool) {
-    let (mut frames, mut all_valid, mut at) = (Vec::new(), true, 0);
+    let mut frames = Vec::new();
+    let mut all_valid = true;
+    let mut at = 0;
     while let Some(rest) = body.get(at..).filter(|rest| !rest.is_empty()) {
         let len = match decode_frame(rest) {
             Ok((frame, len)) => {

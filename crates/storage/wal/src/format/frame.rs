@@ -272,7 +272,8 @@ fn read_part(reader: &mut Reader<'_>) -> Option<Option<LogPosition>> {
     match reader.u8()? {
         0 => Some(None),
         1 => {
-            let (term, index) = (Term(reader.u64()?), LogIndex(reader.u64()?));
+            let term = Term(reader.u64()?);
+            let index = LogIndex(reader.u64()?);
             Some(Some(LogPosition {
                 term,
                 index,

@@ -85,7 +85,8 @@ impl Replay {
             }
             Err(_) => {
                 if self.damages.is_empty() {
-                    let (segment, offset) = (location.segment, location.offset);
+                    let segment = location.segment;
+                    let offset = location.offset;
                     let len = u64::from(location.len);
                     self.damages.push(Damage {
                         segment,

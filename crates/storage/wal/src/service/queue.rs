@@ -132,7 +132,8 @@ impl Queue {
     /// Is ready while the queue is below its limits. A queue that fails or closes is emptied, which wakes the task.
     pub(super) fn poll_capacity(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
-        let (operations, bytes) = (state.operations, state.bytes);
+        let operations = state.operations;
+        let bytes = state.bytes;
         if state.jobs.is_empty() || (operations < self.operations_max && bytes < self.bytes_max) {
             return Poll::Ready(());
         }
@@ -208,7 +209,8 @@ impl State {
 
     fn take(&mut self, bytes_max: usize) -> Vec<Job> {
         self.waiters.drain(..).for_each(Waker::wake);
-        let (mut taken, mut bytes) = (Vec::new(), 0_usize);
+        let mut taken = Vec::new();
+        let mut bytes = 0_usize;
         while let Some(job) = self
             .jobs
             .pop_front_if(|job| bytes == 0 || bytes.saturating_add(job.bytes) <= bytes_max)

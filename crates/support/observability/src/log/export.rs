@@ -26,10 +26,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogExport {
         if !self.level.wants(metadata) || is_from_exporter(metadata) {
             return;
         }
-        let (mut record, fields) = (
-            self.logger.create_log_record(),
-            Fields::of(event, self.mail_addresses),
-        );
+        let mut record = self.logger.create_log_record();
+        let fields = Fields::of(event, self.mail_addresses);
         record.set_timestamp(wall_clock());
         record.set_target(metadata.target());
         record.set_severity_text(metadata.level().as_str());

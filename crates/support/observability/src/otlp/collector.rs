@@ -98,10 +98,8 @@ fn parse_headers(text: &str) -> Result<HeaderMap, String> {
         value.set_sensitive(true);
         Some((HeaderName::try_from(name.trim()).ok()?, value))
     };
-    let (text, mut headers) = (
-        text.trim_start_matches('\u{feff}').replace("\r\n", "\n"),
-        HeaderMap::new(),
-    );
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let mut headers = HeaderMap::new();
     for (line, number) in text.split(['\n', '\r']).map(str::trim).zip(1..) {
         if !line.is_empty() && !line.starts_with('#') {
             let added = parse(line).and_then(|(name, value)| headers.try_append(name, value).ok());

@@ -52,7 +52,8 @@ async fn logs(collector: &Collector) -> Result<Probed, Error> {
 
 impl<E> ReportingExporter<E> {
     fn describe(&self, exported: OTelSdkResult) -> Probed {
-        let (address, signal) = (self.transport.address(), self.signal);
+        let address = self.transport.address();
+        let signal = self.signal;
         let Err(error) = exported else {
             return Ok(format!("collector {address}: accepts {signal}"));
         };

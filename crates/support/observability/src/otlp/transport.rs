@@ -81,7 +81,8 @@ impl Transport {
 
     /// Returns a gRPC channel that connects when it is first used.
     pub fn channel(&self) -> Channel {
-        let (transport, timeout) = (self.clone(), self.0.collector.timeout);
+        let transport = self.clone();
+        let timeout = self.0.collector.timeout;
         let connector = tower::service_fn(move |_: Uri| {
             let transport = transport.clone();
             async move {
@@ -117,7 +118,8 @@ impl Transport {
     }
 
     async fn post(self, mut request: Request<Bytes>) -> Result<Response<Bytes>, String> {
-        let (credentials, timeout) = (self.0.credentials.load_full(), self.0.collector.timeout);
+        let credentials = self.0.credentials.load_full();
+        let timeout = self.0.collector.timeout;
         request.headers_mut().extend(credentials.headers.clone());
         let client = HttpClient {
             tls: credentials.tls.clone(),

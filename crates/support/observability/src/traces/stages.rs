@@ -58,10 +58,8 @@ impl Stages {
     /// Returns the longest uninterrupted time in any stage of the server.
     pub fn longest_visit(&self, now: Instant) -> Duration {
         let stages = self.0.lock();
-        let (of_client, own) = (
-            client_time(&stages, now),
-            stages.iter().filter(|stage| stage.name != CLIENT_WAIT),
-        );
+        let of_client = client_time(&stages, now);
+        let own = stages.iter().filter(|stage| stage.name != CLIENT_WAIT);
         let visits = own.map(|stage| stage.longest_visit.max(stage.current_visit(now, of_client)));
         visits.max().unwrap_or_default()
     }
@@ -69,10 +67,8 @@ impl Stages {
     /// Lists the server's stages in the order in which they began, as in `storage.call:12ms,wal.sync:9ms`.
     pub fn summary(&self, now: Instant) -> String {
         let stages = self.0.lock();
-        let (of_client, own) = (
-            client_time(&stages, now),
-            stages.iter().filter(|stage| stage.name != CLIENT_WAIT),
-        );
+        let of_client = client_time(&stages, now);
+        let own = stages.iter().filter(|stage| stage.name != CLIENT_WAIT);
         let show = |stage: &Stage| {
             let time = stage.total + stage.current_visit(now, of_client);
             format!("{}:{}ms", stage.name, time.as_millis())

@@ -39,7 +39,9 @@ impl Replicas {
     /// Tries once to fetch each missing blob. Cancel-safe.
     pub(super) async fn fetch(&self, group: GroupId, fill: &mut Backfill) {
         let missing: Vec<BlobId> = fill.missing.iter().copied().collect();
-        let (wanted, mut bodies, mut lost) = (missing.len(), 0_u64, BTreeSet::new());
+        let wanted = missing.len();
+        let mut bodies = 0_u64;
+        let mut lost = BTreeSet::new();
         let batches = stream::iter(missing).chunks(BATCH_BLOBS);
         let batches = batches.map(|blobs| self.fetch_all(group, blobs));
         let mut batches = std::pin::pin!(
@@ -69,7 +71,8 @@ impl Replicas {
                 "fetched missing message bodies from other replicas"
             );
         }
-        let (left, now) = (fill.missing.len(), Instant::now());
+        let left = fill.missing.len();
+        let now = Instant::now();
         fill.failed_passes = if left > 0 && left == wanted {
             fill.failed_passes.saturating_add(1)
         } else {
@@ -119,7 +122,8 @@ impl Replicas {
         });
         let stored = blobs.into_iter().filter(|blob| !rest.contains(blob));
         let mut outcomes: Vec<_> = stored.map(|blob| (blob, Ok(()))).collect();
-        let (content, limiter) = (&self.inner.content, &self.inner.fetch_limiter);
+        let content = &self.inner.content;
+        let limiter = &self.inner.fetch_limiter;
         let streams = stream::iter(rest).map(|blob| async move {
             limiter.ready().await;
             let fetched = content.try_fetch(group, blob, FetchPurpose::Refill).await;
@@ -132,7 +136,8 @@ impl Replicas {
 
     /// Fetches one batch, and returns the blobs that are still missing.
     async fn fetch_small(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<BlobId>, StoreError> {
-        let (content, limiter) = (&self.inner.content, &self.inner.fetch_limiter);
+        let content = &self.inner.content;
+        let limiter = &self.inner.fetch_limiter;
         let mut missing = blobs.to_vec();
         // A late upload or a cancelled pass may have stored some.
         missing.retain(|blob| !content.has(group, *blob));

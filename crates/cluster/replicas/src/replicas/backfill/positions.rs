@@ -80,7 +80,8 @@ impl Positions {
         let Some(saved) = self.current.lock().remove(&group) else {
             return;
         };
-        let (term, index) = (saved.term, saved.index);
+        let term = saved.term;
+        let index = saved.index;
         // Rows that are behind the position were restored, and may continue differently.
         if saved.replica == fill.replica.0 && term <= applied.term && index <= applied.index {
             tracing::debug!(group = group.0, index, "resuming the check for missing bodies");
@@ -120,7 +121,8 @@ impl Replicas {
     /// Loads the positions up to which the replicas were checked for missing bodies, and enables saving them. Call it
     /// before any backfill runs, with the directory of the blob store and the report from opening it. Blocks.
     pub fn resume_backfill(&self, directory: DiskPath, opened: &OpenReport) {
-        let (content, positions) = (&self.inner.content, &self.inner.fills.positions);
+        let content = &self.inner.content;
+        let positions = &self.inner.fills.positions;
         let _ = positions.directory.set(directory);
         for (group, blob) in &opened.corrupt {
             if let Ok(group) = u32::try_from(group.0) {
@@ -154,7 +156,8 @@ impl Replicas {
 
     /// Saves the positions periodically, and when compaction has invalidated the saved ones. Never returns.
     pub(super) async fn keep_positions_saved(&self) {
-        let (mut due, mut segments) = (Instant::now() + SAVE_INTERVAL, 0);
+        let mut due = Instant::now() + SAVE_INTERVAL;
+        let mut segments = 0;
         loop {
             tokio::time::sleep(FILL_INTERVAL).await;
             let before = std::mem::replace(&mut segments, self.inner.content.segment_count());
@@ -174,7 +177,8 @@ impl Replicas {
     }
 
     fn write_positions(&self) {
-        let (content, positions) = (&self.inner.content, &self.inner.fills.positions);
+        let content = &self.inner.content;
+        let positions = &self.inner.fills.positions;
         let mut saved = positions.saved.lock();
         let mut current: Vec<_> = positions.current.lock().values().cloned().collect();
         for position in &mut current {

@@ -48,9 +48,11 @@ impl Replicas {
         }
         let mut stable = self.stable_rows(group).await?;
         let applied = stable.applied;
-        let (mut is_full_scan, mut is_recheck) = (false, fill.is_recheck_due);
-        let (is_standby, mut missing, mut owners) =
-            (self.is_standby(group.id()), BTreeSet::new(), Vec::new());
+        let mut is_full_scan = false;
+        let mut is_recheck = fill.is_recheck_due;
+        let is_standby = self.is_standby(group.id());
+        let mut missing = BTreeSet::new();
+        let mut owners = Vec::new();
         let (mut accounts, checked) = match self.suspects(group, fill.checked, applied).await? {
             // It lacks every new body, and reading the whole account for each would cost more than the rare one that is not needed.
             Suspects::InLog(logged, checked) if is_standby => {
@@ -126,7 +128,8 @@ impl Replicas {
         let Some(start) = checked else {
             return Ok(Suspects::All);
         };
-        let (mut logged, mut checked) = (Logged::default(), start);
+        let mut logged = Logged::default();
+        let mut checked = start;
         while checked < end {
             let entries = group.applied_after(checked, LOG_BYTES_MAX).await;
             let Some(entries) = entries.map_err(|error| self.store_error(&error))? else {

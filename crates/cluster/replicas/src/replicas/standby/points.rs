@@ -123,7 +123,8 @@ impl Replicas {
     /// Returns the recovery point of each group with a replica here; nothing without a second site.
     #[must_use]
     pub fn recovery_points(&self) -> Vec<Option<RecoveryPoint>> {
-        let (known, this) = (self.inner.known.get(), self.inner.groups.node());
+        let known = self.inner.known.get();
+        let this = self.inner.groups.node();
         let known = known.iter().filter(|known| known.sites.standby.is_some());
         let here = known.flat_map(|known| {
             // A further standby that is being filled says nothing about its group.
@@ -161,7 +162,8 @@ impl Replicas {
                 saved.clone()
             };
             if current != written {
-                let (disk, encoded) = (Arc::clone(&self.inner.disk), current.encode_to_vec());
+                let disk = Arc::clone(&self.inner.disk);
+                let encoded = current.encode_to_vec();
                 match self
                     .inner
                     .blocking

@@ -63,7 +63,8 @@ pub(super) fn encode(mut entries: Vec<Entry>, bytes_max: usize) -> Option<Bytes>
 }
 
 fn encode_all(entries: &[Entry]) -> Option<Vec<u8>> {
-    let (mut page, mut raw) = (vec![u8::try_from(entries.len()).ok()?], Vec::new());
+    let mut page = vec![u8::try_from(entries.len()).ok()?];
+    let mut raw = Vec::new();
     for Entry { blob, summary } in entries {
         let (version, bytes) = summary.as_ref().map_or((OMITTED, &[][..]), |summary| {
             (summary.version, &summary.bytes[..])

@@ -69,7 +69,8 @@ fn requests(
         }
     }
     if let Some(first) = requests.first_mut() {
-        (first.account, first.mailbox) = (account.into_wire(), mailbox.0);
+        first.account = account.into_wire();
+        first.mailbox = mailbox.0;
         first.origin = origin.into_wire();
     }
     requests
@@ -96,7 +97,8 @@ pub(super) async fn receive(
     let added = batches.map_ok(move |batch| {
         let import = Arc::clone(&import);
         async move {
-            let ((account, mailbox, origin), messages) = (batch.destination, batch.messages);
+            let (account, mailbox, origin) = batch.destination;
+            let messages = batch.messages;
             let added = match origin {
                 Some(origin) => {
                     let step = TrackedImport::new(origin, ImportStep::Messages { mailbox, messages });

@@ -165,7 +165,8 @@ impl SubscriptionService {
 
     /// Starts or ends a subscription. Returns an immediate response, if any.
     fn handle(&mut self, request: SubscribeRequest) -> Result<Option<SubscribeResponse>, Status> {
-        let (number, node) = (request.subscription, Arc::clone(&self.node));
+        let number = request.subscription;
+        let node = Arc::clone(&self.node);
         let mut messages = None;
         let items = match request.step {
             Some(RequestStep::SaslMessage(message)) => return Ok(self.relay(number, message)),

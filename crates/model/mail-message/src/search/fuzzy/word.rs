@@ -92,12 +92,14 @@ impl FuzzyWord {
     /// Scores a word by edit distance. Longer words may also have a suffix.
     fn misspelt(&self, word: &str) -> u8 {
         const ENDING_LETTERS_MAX: usize = 4;
-        let (mut letters, mut count) = (['\0'; LETTERS_MAX], 0);
+        let mut letters = ['\0'; LETTERS_MAX];
+        let mut count = 0;
         for (slot, letter) in letters.iter_mut().zip(word.chars()) {
             *slot = letter;
             count += 1;
         }
-        let (wanted, errors_max) = (self.letters.len(), usize::from(self.errors_max));
+        let wanted = self.letters.len();
+        let errors_max = usize::from(self.errors_max);
         let endings_max = if wanted > 5 { ENDING_LETTERS_MAX } else { 0 };
         if count + errors_max < wanted || count > wanted + errors_max + endings_max {
             return 0;
@@ -130,7 +132,8 @@ fn distances(wanted: &[char], word: &[char]) -> [u8; LETTERS_MAX + 1] {
     for (distance, length) in row.iter_mut().zip(0..) {
         *distance = length;
     }
-    let (mut above, mut next) = (row, row);
+    let mut above = row;
+    let mut next = row;
     let mut before = None;
     for letter in wanted.iter().copied() {
         next[0] = row[0] + 1;

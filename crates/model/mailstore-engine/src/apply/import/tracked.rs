@@ -106,7 +106,8 @@ fn open(
         }
     };
     virtual_mailbox::check_real(work, id)?;
-    let (rows, owner) = (work.stored(), Some(origin.key()));
+    let rows = work.stored();
+    let owner = Some(origin.key());
     let row = work.mailbox(id)?;
     if was_never_used(row) && row.imports.owner != owner {
         adopt_source(work, id, imported_mailbox)?;
@@ -165,7 +166,9 @@ fn add(
     messages.sort_by_key(|message| message.uid);
     let last = messages.last().and_then(|message| message.uid);
     let has_numbers = reserve(work, id, origin, last.unwrap_or(Uid::MIN))?;
-    let (mut all, mut new, mut preserves_uids) = (UidSet::new(), Vec::new(), has_numbers);
+    let mut all = UidSet::new();
+    let mut new = Vec::new();
+    let mut preserves_uids = has_numbers;
     for message in messages {
         if let Some(source) = message.uid
             && let Some(known) = rows.block(work, source)?.get(&source)
@@ -242,7 +245,8 @@ fn change(
     (flags, gone): (&[(Uid, NamedFlags)], &UidSet),
 ) -> Result<UidSet, Abort> {
     check_may_change(work, import, !gone.is_empty())?;
-    let (id, mut wanted) = (rows.mailbox, BTreeMap::new());
+    let id = rows.mailbox;
+    let mut wanted = BTreeMap::new();
     let removed = unlink(work, rows, &import.origin, gone)?;
     for (source, flags) in flags {
         wanted.extend(

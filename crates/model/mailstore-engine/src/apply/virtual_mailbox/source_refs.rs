@@ -49,7 +49,8 @@ impl SourceRefs {
         work: &Workspace<'_>,
         uid: Uid,
     ) -> Result<&mut (RefBlock, bool), TableError> {
-        let (mailbox, number) = (self.mailbox, block::of(uid));
+        let mailbox = self.mailbox;
+        let number = block::of(uid);
         self.block(work, key::source_refs(mailbox, number), number)
     }
 
@@ -58,7 +59,8 @@ impl SourceRefs {
         work: &Workspace<'_>,
         location: MessageLocation,
     ) -> Result<&mut (RefBlock, bool), TableError> {
-        let (mailboxes, number) = ((self.mailbox, location.mailbox), block::of(location.uid));
+        let mailboxes = (self.mailbox, location.mailbox);
+        let number = block::of(location.uid);
         self.block(work, key::back_refs(mailboxes, number), number)
     }
 

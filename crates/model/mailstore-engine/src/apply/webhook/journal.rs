@@ -170,7 +170,8 @@ impl Journal {
 pub(super) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEvent>, Abort> {
     let mut events = Vec::new();
     for note in std::mem::take(&mut work.journal.notes) {
-        let (event, splits) = (bare_event(work, note.kind), work.journal.is_complete);
+        let event = bare_event(work, note.kind);
+        let splits = work.journal.is_complete;
         let mailbox = match &note.deleted {
             Some(deleted) => deleted,
             None => &work.mailbox(note.mailbox)?.mailbox,

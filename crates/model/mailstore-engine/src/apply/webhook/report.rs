@@ -142,7 +142,8 @@ fn has_no_event(journal: &Journal, before: &Outline, now: &Outline, command: &Co
 }
 
 fn quota_event(work: &Workspace<'_>, before: &Outline, queue: &mut EventQueue) -> Option<WebhookEvent> {
-    let (now, journal) = (Outline::of(work), &work.journal);
+    let now = Outline::of(work);
+    let journal = &work.journal;
     let is_exceeded = journal.has_refusal || (now.is_full && !before.is_full);
     let was_exceeded = before.is_full || (queue.is_over_quota && now.has_moved_on_from(before));
     let kind = match (is_exceeded, was_exceeded) {

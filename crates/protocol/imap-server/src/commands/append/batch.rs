@@ -98,7 +98,8 @@ impl AppendBatch {
         received: Received,
         describe: impl FnOnce(StoredBlob) -> NewMessage + Send + 'static,
     ) {
-        let (position, bytes) = (self.count(), received.bytes);
+        let position = self.count();
+        let bytes = received.bytes;
         self.bytes += bytes;
         if received.upload.is_none() && self.fits_inline(bytes) {
             let named = StoredBlob {

@@ -57,7 +57,8 @@ pub(super) async fn fetch(
     let store = connection.store()?;
     let mailbox = connection.selected()?.mailbox;
     let parts = job.plan.message_parts();
-    let (mut rest, mut counts) = (uids.difference(&prefetched.answered), FetchCounts::default());
+    let mut rest = uids.difference(&prefetched.answered);
+    let mut counts = FetchCounts::default();
     if !prefetched.batch.is_empty() {
         write_batch(
             connection,
@@ -177,7 +178,8 @@ async fn write_window(
     reader: &mut ContentReader,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
-    let (mut found, mut loaded) = (SmallVec::<[Readable; 4]>::new(), UidSet::new());
+    let mut found = SmallVec::<[Readable; 4]>::new();
+    let mut loaded = UidSet::new();
     for message in messages {
         let load = reader.load(&message.pieces, extent);
         let readable = connection.client.transport.unless_reset(load).await??;
@@ -274,7 +276,8 @@ fn write_head(
     job: &FetchJob,
     message: &Message<'_>,
 ) -> Result<FetchWriter, Failure> {
-    let (uid, enabled) = (message.record.uid, connection.session.enabled);
+    let uid = message.record.uid;
+    let enabled = connection.session.enabled;
     let (state, changed) = job.state(uid);
     let is_recent = connection.selected()?.recent().contains(uid);
     let recent = UidSet::from_iter(is_recent.then_some(uid));
@@ -299,7 +302,8 @@ async fn write_message(
     pieces: &[Piece],
     reader: &mut ContentReader,
 ) -> Result<(), Failure> {
-    let (mut writer, summary) = (write_head(connection, job, message)?, message.summary);
+    let mut writer = write_head(connection, job, message)?;
+    let summary = message.summary;
     for (item, piece) in job.plan.sections.iter().zip(pieces) {
         let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
         match piece {
@@ -316,7 +320,8 @@ async fn write_message(
                 stream(connection, reader, length).await?;
             }
             Piece::Decoded(encoded) => {
-                let (writer, uid) = (&mut writer, message.record.uid);
+                let writer = &mut writer;
+                let uid = message.record.uid;
                 send_decoded(connection, (writer, item), reader, (uid, encoded)).await?;
             }
             Piece::Size(bytes) => {

@@ -73,7 +73,9 @@ pub(super) async fn send(
     reader: &mut ContentReader,
     encoded: &EncodedBody,
 ) -> Result<DecodePosition, Failure> {
-    let (mut bytes, mut has_nul, mut held) = (0, false, Vec::new());
+    let mut bytes = 0;
+    let mut has_nul = false;
+    let mut held = Vec::new();
     let mut decoding = Decoding::new(encoded);
     while let Some(data) = decoding.next(reader).await.map_err(abort_response)? {
         bytes += data.len();
@@ -110,7 +112,9 @@ pub(super) async fn measure(
     reader: &mut ContentReader,
     encoded: &EncodedBody,
 ) -> Result<(u64, u64), StoreError> {
-    let (mut bytes, mut lines, mut decoding) = (0, 0, Decoding::new(encoded));
+    let mut bytes = 0;
+    let mut lines = 0;
+    let mut decoding = Decoding::new(encoded);
     while let Some(data) = decoding.next(reader).await? {
         bytes += data.len() as u64;
         lines += data.iter().filter(|byte| **byte == b'\n').count() as u64;

@@ -25,9 +25,8 @@ pub(super) fn wanted(connection: &Connection, fetch: &Fetch, plan: &Plan) -> Wan
     let named = connection
         .login()
         .and_then(|login| message_set::resolve(login, &fetch.set, fetch.addressing.into()));
-    let (everything, is_header) = (Span::new(0, u32::MAX), |item: &SectionItem| {
-        item.path.is_empty() && item.part == Section::Header
-    });
+    let everything = Span::new(0, u32::MAX);
+    let is_header = |item: &SectionItem| item.path.is_empty() && item.part == Section::Header;
     let (span, content_bytes_max) = match &plan.sections[..] {
         // The summary has the header.
         items if items.iter().all(is_header) => (everything, 0),

@@ -95,7 +95,8 @@ impl ContentReader {
     /// Reads ahead in the message of the next pieces, and skips them if it is not readable. Earlier messages must be consumed, or
     /// loaded whole.
     pub(super) async fn load(&mut self, pieces: &[Piece], extent: Extent) -> Result<Readable, StoreError> {
-        let (mut ranges, earlier) = (pieces::readings(pieces), self.loaded.len());
+        let mut ranges = pieces::readings(pieces);
+        let earlier = self.loaded.len();
         let mut readable = Readable::Yes;
         while ranges > 0 {
             let chunk = match self.read().await {

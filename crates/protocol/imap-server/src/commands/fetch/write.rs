@@ -24,7 +24,8 @@ pub(super) async fn states(
         return bare(connection, job, uids).await;
     };
     let selected = connection.selected()?;
-    let (sequence, recent) = (Arc::clone(selected.sequence()), selected.recent().clone());
+    let sequence = Arc::clone(selected.sequence());
+    let recent = selected.recent().clone();
     let names = report::flag_names(view.mailbox(), &recent, connection.session.enabled);
     let mut walk = sequence.walk();
     for (first, last) in uids.ranges() {

@@ -79,7 +79,8 @@ impl ListQuery {
         let mut nodes: BTreeMap<&str, Node<'_>> = BTreeMap::new();
         for (name, entry) in &tree.entries {
             nodes.entry(name).or_default().entry = Some(entry);
-            let (selected, exists) = (self.selects(entry), entry.mailbox.is_some());
+            let selected = self.selects(entry);
+            let exists = entry.mailbox.is_some();
             let hidden = selected && !self.matches(name);
             for (end, _) in name.match_indices(tree.separator) {
                 let Some(level) = name.get(..end) else { continue };

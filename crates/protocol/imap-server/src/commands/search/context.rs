@@ -117,7 +117,8 @@ async fn reevaluate(
     context: &Context,
     touched: &UidSet,
 ) -> Result<Option<Change>, Failure> {
-    let (store, mailbox) = (connection.store()?, connection.selected()?.mailbox);
+    let store = connection.store()?;
+    let mailbox = connection.selected()?.mailbox;
     let mut program = SearchProgram {
         key: compile(connection, &context.search)?,
         comparator: context.comparator,

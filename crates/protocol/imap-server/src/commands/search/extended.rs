@@ -34,7 +34,9 @@ impl ExtendedResponse<'_> {
         sequence: &SequenceMap,
         out: &mut Vec<u8>,
     ) {
-        let (results, returns, addressing) = (&matched.results, self.returns, self.addressing);
+        let results = &matched.results;
+        let returns = self.returns;
+        let addressing = self.addressing;
         let nothing_but_save = SearchReturn {
             save: true,
             ..SearchReturn::default()

@@ -111,7 +111,8 @@ struct Filter {
 impl Filters {
     fn new(stored: Vec<Annotation>) -> Self {
         let filter = |Annotation { entry, value, .. }| {
-            let (bytes, key) = (value.len(), parse::search_criteria(&value).ok());
+            let bytes = value.len();
+            let key = parse::search_criteria(&value).ok();
             (entry, Filter { bytes, key })
         };
         Self(stored.into_iter().map(filter).collect())
@@ -119,7 +120,8 @@ impl Filters {
 
     /// Returns the search with its FILTER keys substituted.
     fn insert_into(&self, search: &SearchKey) -> Result<SearchKey, Failure> {
-        let (mut bytes, mut missing) = (0, None);
+        let mut bytes = 0;
+        let mut missing = None;
         let whole = search.replaced(&mut |key| {
             let SearchKey::Filter(name) = key else {
                 return None;

@@ -77,7 +77,8 @@ pub(super) fn pin_to_uids(key: &Wire, messages: Messages<'_>) -> Wire {
 
 fn by_content(key: &Wire, charset: &Charset, terms: &CompileContext<'_>) -> Result<SearchKey, Failure> {
     let header = |name: &str, value| {
-        let (name, value) = (name.to_owned(), text::decode(value, charset)?);
+        let name = name.to_owned();
+        let value = text::decode(value, charset)?;
         Ok::<_, Failure>(if terms.fuzzy {
             SearchKey::Fuzzy(TextScope::Header(name), value)
         } else {

@@ -57,7 +57,8 @@ pub(in crate::commands) async fn search_change(
             "Sequence numbers, UIDs, MODSEQ and RECENT cannot be used across mailboxes",
         ));
     }
-    let (sequence, none) = (SequenceMap::default(), UidSet::new());
+    let sequence = SequenceMap::default();
+    let none = UidSet::new();
     let terms = program::CompileContext {
         messages: Messages {
             sequence: &sequence,

@@ -126,7 +126,8 @@ impl<'a> Comparison<'a> {
     /// Returns whether a mailbox's name changed only because an ancestor was renamed (RFC 5465 §5.4).
     fn has_moved_with_parent(self, old: &MailboxName, new: &MailboxName) -> bool {
         let last = |name: &MailboxName| name.as_str().rsplit(SEPARATOR).next().map(str::to_owned);
-        let (mut old, mut new) = (old.clone(), new.clone());
+        let mut old = old.clone();
+        let mut new = new.clone();
         while last(&old) == last(&new) {
             let (Some(old_parent), Some(new_parent)) = (old.parent(), new.parent()) else {
                 return false;
@@ -136,7 +137,8 @@ impl<'a> Comparison<'a> {
             if parent.is_some_and(|parent| parent.name == old_parent) {
                 return true;
             }
-            (old, new) = (old_parent, new_parent);
+            old = old_parent;
+            new = new_parent;
         }
         false
     }
@@ -164,7 +166,8 @@ impl<'a> Comparison<'a> {
             return notices;
         }
         if self.interest.wants_server_annotations() {
-            let (before, now) = (self.before.annotations(None), self.now.annotations(None));
+            let before = self.before.annotations(None);
+            let now = self.now.annotations(None);
             notices.push(Notice::Annotations("", self.changed_entries(None, before, now)));
         }
         for entry in self.now.entries() {

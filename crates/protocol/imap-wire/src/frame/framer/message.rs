@@ -94,7 +94,8 @@ impl Framer {
             self.reset();
             return Event::AppendEnd;
         }
-        let (header, found) = (self.literal_of_line(), Found::at(rest));
+        let header = self.literal_of_line();
+        let found = Found::at(rest);
         match append::another(rest, self.options) {
             Ok((message, tail_bytes)) => match self.begin_message(message.data, tail_bytes) {
                 Some(rejected) => rejected,

@@ -24,20 +24,27 @@ pub(super) fn after_or<'a>(context: &Context, input: &'a [u8], depth: Depth) -> 
             Ok(key)
         }
     };
-    let (mut found, mut open) = (Vec::new(), Vec::new());
-    let (mut rest, mut missing, mut total) = (input, 2, 2);
+    let mut found = Vec::new();
+    let mut open = Vec::new();
+    let mut rest = input;
+    let mut missing = 2;
+    let mut total = 2;
     while total <= SEARCH_ALTERNATIVES_MAX {
         if missing > 0 {
             (rest, ()) = sp_before(context, "a search key such as UNSEEN", rest)?;
             missing -= 1;
             if let Ok((after, ())) = keyword("OR")(rest) {
-                (rest, missing, total) = (after, missing + 2, total + 1);
+                rest = after;
+                missing += 2;
+                total += 1;
             } else if let Ok((after, ())) = keyword("(OR")(rest) {
                 open.push(Parenthesis {
                     start: found.len(),
                     missing,
                 });
-                (rest, missing, total) = (after, 2, total + 1);
+                rest = after;
+                missing = 2;
+                total += 1;
             } else {
                 let (after, alternative) = key(context, rest, inner)?;
                 found.push(alternative);

@@ -51,7 +51,8 @@ type Fields<'a> = Vec<(Cow<'a, str>, HeaderType<'a>)>;
 
 /// Returns the message, which holds its memory.
 pub(super) async fn compose(call: &Call<'_>, record: &Object) -> Result<Bytes, Failure> {
-    let (service, structure) = (&call.user.service, structure(record)?);
+    let service = &call.user.service;
+    let structure = structure(record)?;
     let mut fields = message_fields(record, service)?;
     let (blobs, bytes) = read_blobs(call, &structure, record.get("bodyValues")).await?;
     // Quoted-printable can take three times the bytes, but is only chosen while it is shorter than Base64.
@@ -146,7 +147,9 @@ fn structure(record: &Object) -> Result<Value, SetError> {
         Some(_) => Err(SetError::property(name, "it is a list of parts")),
         None => Ok(Vec::new()),
     };
-    let (text, html, attachments) = (list("textBody")?, list("htmlBody")?, list("attachments")?);
+    let text = list("textBody")?;
+    let html = list("htmlBody")?;
+    let attachments = list("attachments")?;
     if let Some(structure) = given("bodyStructure") {
         let is_alone = text.is_empty() && html.is_empty() && attachments.is_empty();
         return is_alone
@@ -170,10 +173,8 @@ fn structure(record: &Object) -> Result<Value, SetError> {
             format!("it has one part, of the type {media_type}"),
         )),
     };
-    let (text, html) = (
-        single("textBody", text, "text/plain")?,
-        single("htmlBody", html, "text/html")?,
-    );
+    let text = single("textBody", text, "text/plain")?;
+    let html = single("htmlBody", html, "text/html")?;
     let is_embedded =
         |part: &Value| html.is_some() && part["cid"].is_string() && part["disposition"] != "attachment";
     let (embedded, mut attached): (Vec<_>, Vec<_>) = attachments.into_iter().partition(is_embedded);
@@ -222,8 +223,11 @@ async fn read_blobs(
     structure: &Value,
     values: Option<&Value>,
 ) -> Result<(Blobs, usize), Failure> {
-    let (mut blobs, mut missing, mut open) = (Blobs::new(), BTreeSet::new(), vec![structure]);
-    let (mut bytes, mut count) = (0, 0);
+    let mut blobs = Blobs::new();
+    let mut missing = BTreeSet::new();
+    let mut open = vec![structure];
+    let mut bytes = 0;
+    let mut count = 0;
     while let Some(part) = open.pop() {
         open.extend(part["subParts"].as_array().into_iter().flatten());
         let key = blob_key(part);
@@ -401,7 +405,8 @@ fn add_given_fields(members: &Object, headers: &mut Fields<'_>) -> Result<(), &'
 }
 
 fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'static>> {
-    let (text, mut fields) = (|name| property::<Option<String>>(part, name).ok(), Fields::new());
+    let text = |name| property::<Option<String>>(part, name).ok();
+    let mut fields = Fields::new();
     if let Some(kind) = text("disposition")? {
         let disposition = ContentType::new(Some(kind).filter(|kind| is_token(kind))?.to_ascii_lowercase());
         fields.push((

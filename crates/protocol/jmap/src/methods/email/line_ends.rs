@@ -37,10 +37,8 @@ pub(super) fn with_crlf(content: Bytes, memory: &Reservation) -> Result<Bytes, F
         return Ok(content);
     }
     let size = content.len() + lines().count();
-    let (reserved, mut converted) = (
-        memory.sibling(size).map_err(as_too_large)?,
-        Vec::with_capacity(size),
-    );
+    let reserved = memory.sibling(size).map_err(as_too_large)?;
+    let mut converted = Vec::with_capacity(size);
     for line in lines() {
         match line.strip_suffix(b"\n").filter(|text| !text.ends_with(b"\r")) {
             Some(text) => converted.extend(text.iter().chain(b"\r\n")),

@@ -279,7 +279,8 @@ impl Wanted {
     ) -> Result<Value, MethodError> {
         let mut values = Map::new();
         for part in self.valued_parts(root) {
-            let (span, is_html) = (self.value_span(part), part.media_type == "text/html");
+            let span = self.value_span(part);
+            let is_html = part.media_type == "text/html";
             let _decoding = memory.sibling(4 * span.len() as usize)?;
             let (mut text, is_faulty) = decode_text(part, message.bytes(span), span == part.body);
             let bytes_max = self.value_bytes_max.map_or(usize::MAX, |bytes| bytes as usize);
@@ -326,10 +327,8 @@ fn parse(
 
 /// Returns the text of a part with LF as its line ending, and whether it could not be decoded as declared.
 pub(super) fn decode_text(part: &BodyPart, encoded: &[u8], is_whole: bool) -> (String, bool) {
-    let (charset, mut text) = (
-        part.charset.as_deref().unwrap_or_default().as_bytes(),
-        String::new(),
-    );
+    let charset = part.charset.as_deref().unwrap_or_default().as_bytes();
+    let mut text = String::new();
     let mut decoder = if part.media_type == "text/html" {
         TextDecoder::for_html(part.encoding, charset)
     } else {

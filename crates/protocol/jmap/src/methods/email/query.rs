@@ -55,10 +55,8 @@ pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Argume
         limit: request.limit,
     };
     let page = run(call, &query, window).await?;
-    let (position, found) = (
-        page.position.ok_or_else(missing)?,
-        page.ids.into_iter().map(ids::email).collect(),
-    );
+    let position = page.position.ok_or_else(missing)?;
+    let found = page.ids.into_iter().map(ids::email).collect();
     let mut response = request.respond(&ids::state(page.state), (position, page.total), found);
     response["collapseThreads"] = collapses_threads.into();
     kept(call, response)
@@ -68,10 +66,8 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments
     let collapses_threads = take(&mut arguments, "collapseThreads")?;
     let request: QueryChanges = call.parse(arguments)?;
     let query = &parse_query(call, (&request.filter, &request.sort), collapses_threads)?;
-    let (since, emails) = (
-        ids::parse_state(&request.since_query_state).ok_or(CANNOT_CALCULATE)?,
-        &call.user.service.parts.emails,
-    );
+    let since = ids::parse_state(&request.since_query_state).ok_or(CANNOT_CALCULATE)?;
+    let emails = &call.user.service.parts.emails;
     let changes = call.user.call("query_changes", |caller| async move {
         emails.query_changes(&caller, query, since).await
     });
@@ -194,10 +190,8 @@ impl FilterBuilder for Builder<'_> {
     type Filter = Filter;
 
     fn condition(&mut self, property: &str, value: &Value) -> Result<Filter, MethodError> {
-        let (text, not) = (
-            || operand::<String>(property, value),
-            |filter| Filter::None(vec![filter]),
-        );
+        let text = || operand::<String>(property, value);
+        let not = |filter| Filter::None(vec![filter]);
         let keyword = |scope| keyword_test(&text()?, scope).map(Filter::Keyword);
         let before = || {
             let date = dates::parse(&text()?)

@@ -41,7 +41,8 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
     } else {
         valid.len().max(1)
     };
-    let (mut list, mut found) = (Vec::new(), HashSet::new());
+    let mut list = Vec::new();
+    let mut found = HashSet::new();
     for batch in valid
         .chunks(batch_size)
         .chain(valid.is_empty().then_some(&[][..]))
@@ -205,7 +206,9 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
     check_count(request.blob_ids.len())?;
     request.blob_ids.sort_unstable();
     request.blob_ids.dedup();
-    let (mut parsed, mut not_parsable, mut not_found) = (Map::new(), Vec::new(), Vec::new());
+    let mut parsed = Map::new();
+    let mut not_parsable = Vec::new();
+    let mut not_found = Vec::new();
     for id in request.blob_ids {
         let Some((content, blob)) = call
             .user
@@ -261,7 +264,8 @@ fn part_sizes(summary: &SummaryRef<'_>, content: &[u8]) -> Vec<u32> {
         if part.kind() != PartKind::Leaf {
             return part.body().len();
         }
-        let (mut decoder, mut decoded) = (TransferDecoder::new(part.encoding()), Vec::new());
+        let mut decoder = TransferDecoder::new(part.encoding());
+        let mut decoded = Vec::new();
         decoder.push(part.body().of(content), &mut decoded);
         decoder.finish(&mut decoded);
         u32::try_from(decoded.len()).unwrap_or(u32::MAX)

@@ -184,7 +184,8 @@ impl Editor<'_, '_> {
             name: visit.subscription(&name)?,
             subscribed,
         });
-        let (home, request) = (self.call.user.at_home(), self.call.next_request());
+        let home = self.call.user.at_home();
+        let request = self.call.next_request();
         let mail = &home.service.parts.mail;
         let submitted = home.call("submit", |caller| async move {
             mail.submit(&caller, request, command.clone()).await
@@ -312,7 +313,8 @@ impl Editor<'_, '_> {
     async fn make(&mut self, record: &Value) -> Result<(MailboxId, Wanted), Failure> {
         let (tree, modseq) = self.read().await?;
         let mut wanted = self.wanted(&tree, record, None)?;
-        let (name, special_use) = (wanted.name.clone(), wanted.special_use.take().unwrap_or_default());
+        let name = wanted.name.clone();
+        let special_use = wanted.special_use.take().unwrap_or_default();
         let guard = self.guard(modseq, wanted.parent.clone());
         match self
             .submit(MailboxCommand::Create { name, special_use }, guard, None)
@@ -345,7 +347,8 @@ impl Editor<'_, '_> {
         let requested = patched(tree.object(current), patch, &SETTABLE)?;
         let wanted = self.wanted(&tree, &requested, Some(current))?;
         if wanted.name != current.name {
-            let (from, to) = (current.name.clone(), wanted.name.clone());
+            let from = current.name.clone();
+            let to = wanted.name.clone();
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
             self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id))
                 .await?;

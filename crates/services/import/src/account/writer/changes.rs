@@ -40,7 +40,8 @@ impl AccountWriter {
         flags: Vec<(Uid, NamedFlags)>,
         outcome: &mut Outcome,
     ) -> Result<(), StoreError> {
-        let (mut changed, mut expected) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut expected = Vec::new();
         let mut obstacle = self.context.change_obstacle();
         let mut dropped = BTreeSet::new();
         for (uid, mut flags) in flags {

@@ -42,10 +42,8 @@ impl FileWriter {
         mailbox: &ImportedMailbox,
         mode: Mode,
     ) -> Result<Self, ImportError> {
-        let (name, validity) = (
-            mailbox.name.clone(),
-            mailbox.uid_validity.unwrap_or(UidValidity::MIN),
-        );
+        let name = mailbox.name.clone();
+        let validity = mailbox.uid_validity.unwrap_or(UidValidity::MIN);
         let files = target
             .with(move |export| export.open(&name, validity, mode))
             .await?;
@@ -71,7 +69,8 @@ impl FileWriter {
 
     /// Completes the files, records them in the manifest, and closes them.
     async fn close(&mut self, uid_next: Option<Uid>) -> Result<(), ImportError> {
-        let (key, before_restore) = (self.key.clone(), self.before_restore.clone());
+        let key = self.key.clone();
+        let before_restore = self.before_restore.clone();
         let finish = move |files: &mut dyn MailboxFiles, export: &Export| {
             files.finish(uid_next)?;
             let mut manifest = export.manifest.lock();
@@ -81,7 +80,8 @@ impl FileWriter {
                 .cloned()
                 .ok_or(io::ErrorKind::NotFound)?;
             let present = files.present();
-            (record.uid_next, record.messages) = (uid_next.map(Uid::get), Some(present.len()));
+            record.uid_next = uid_next.map(Uid::get);
+            record.messages = Some(present.len());
             record.before_restore = uids::written(&before_restore.intersection(&present));
             manifest.append(&export.root, Line::Mailbox(key, Some(record)))
         };
@@ -129,7 +129,8 @@ impl Writer for FileWriter {
         };
         let unverified = self.unverified.clone();
         blocking(move || {
-            let (mut files, mut added) = (files.lock(), Added::default());
+            let mut files = files.lock();
+            let mut added = Added::default();
             for message in &messages {
                 let uid = message.uid.ok_or(ImportError::Unreadable("without a UID"))?;
                 if unverified.contains(uid) {
@@ -166,7 +167,8 @@ impl Writer for FileWriter {
     async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError> {
         // Thousands of mailboxes may wait for this step, so their files are not kept open.
         let mut writer = Self::open(&self.target, &self.mailbox, self.mode).await?;
-        let (gone, removed) = (gone.clone(), gone.len());
+        let removed = gone.len();
+        let gone = gone.clone();
         writer.change(move |files, _| files.update(&[], &gone)).await?;
         writer.close(self.mailbox.uid_next).await?;
         Ok(Outcome {

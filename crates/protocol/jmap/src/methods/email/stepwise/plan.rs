@@ -109,7 +109,8 @@ impl Edit {
         let Self::Update { mailboxes, keywords } = self else {
             return Ok(expunge(&Vec::from_iter(&email.copies)));
         };
-        let (own, done) = (progress.own(email), progress.entered());
+        let own = progress.own(email);
+        let done = progress.entered();
         let (leaving, kept): (Vec<&EmailCopy>, Vec<_>) = own
             .iter()
             .copied()

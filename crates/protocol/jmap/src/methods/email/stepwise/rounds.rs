@@ -82,7 +82,9 @@ impl Rounds {
         };
         let snapshot = call.user.snapshot(selection).await?;
         response.observe(call, ids::state(snapshot.states.email))?;
-        let (tree, mut modseq, mut has_advanced) = (Tree::of(snapshot.mailboxes), snapshot.modseq, false);
+        let tree = Tree::of(snapshot.mailboxes);
+        let mut modseq = snapshot.modseq;
+        let mut has_advanced = false;
         for (step, emails) in self.plan(&snapshot.emails, &tree) {
             let uids = BTreeSet::from_iter(emails.iter().flat_map(|(_, uids)| uids).copied())
                 .into_iter()
@@ -117,10 +119,8 @@ impl Rounds {
     }
 
     fn plan(&mut self, emails: &[Email], tree: &Tree) -> Steps {
-        let (present, mut steps) = (
-            BTreeMap::from_iter(emails.iter().map(|email| (email.id, email))),
-            Steps::new(),
-        );
+        let present = BTreeMap::from_iter(emails.iter().map(|email| (email.id, email)));
+        let mut steps = Steps::new();
         for (id, edit) in self.open.clone() {
             let Some(email) = present.get(&id) else {
                 let is_done =
