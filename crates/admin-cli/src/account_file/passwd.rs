@@ -53,7 +53,7 @@ fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
         password: &password,
         quota: value("quota_rule"),
         networks: value("allow_nets"),
-        switches: Vec::from_iter(is_blocked.then_some((&nologin, "1"))),
+        switches: is_blocked.then_some((&nologin, "1")).into_iter().collect(),
         ..Fields::default()
     };
     fields.line(number, options)

@@ -184,8 +184,8 @@ fn write_json(
     });
     let value = json!({
         "healthy": problems.is_empty() && unchecked.is_empty(),
-        "checks": Value::from_iter(checks),
-        "problems": Value::from_iter(described),
+        "checks": checks.into_iter().collect::<Value>(),
+        "problems": described.into_iter().collect::<Value>(),
         "unchecked": unchecked,
     });
     Ok(json::write_value(console.output, &value)?)

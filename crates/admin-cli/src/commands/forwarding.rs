@@ -123,7 +123,7 @@ pub(crate) async fn forward(
                     write_fields(
                         console.output,
                         &[
-                            ("Targets", Vec::from_iter(described(list)).join(", ")),
+                            ("Targets", described(list).collect::<Vec<_>>().join(", ")),
                             ("Copy", copy.to_owned()),
                         ],
                     )

@@ -148,7 +148,7 @@ fn row(item: HistoryItem) -> [String; 6] {
 }
 
 fn joined(parts: impl IntoIterator<Item = Option<String>>, separator: &str) -> String {
-    let parts = Vec::from_iter(parts.into_iter().flatten());
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         "-".to_owned()
     } else {

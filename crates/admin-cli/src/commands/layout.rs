@@ -194,7 +194,15 @@ async fn apply(
 
 /// Adds to a success message what balancing has left alone.
 fn outcome(sentence: &str, snapshot: &ClusterSnapshot) -> String {
-    match format_groups(&Vec::from_iter(snapshot.topology.layout.pinned.iter().copied())) {
+    match format_groups(
+        &snapshot
+            .topology
+            .layout
+            .pinned
+            .iter()
+            .copied()
+            .collect::<Vec<_>>(),
+    ) {
         Some(groups) => format!("{sentence} Pinned against balancing (group unpin): {groups}."),
         None => sentence.to_owned(),
     }
@@ -250,11 +258,11 @@ async fn await_balance(
 
 /// Returns whether a balancing move waits for space. By its share, the destination has that space, so garbage takes it.
 fn awaits_compaction(now: &ClusterSnapshot, left: &[ReplicaChange]) -> bool {
-    let balancing = Vec::from_iter(
-        left.iter()
-            .filter(|step| step.reason == ReplicaChange::BALANCE)
-            .cloned(),
-    );
+    let balancing: Vec<_> = left
+        .iter()
+        .filter(|step| step.reason == ReplicaChange::BALANCE)
+        .cloned()
+        .collect();
     now.shares().is_some() && !full_nodes(now, &balancing).is_empty()
 }
 

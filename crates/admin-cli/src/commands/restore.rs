@@ -141,7 +141,7 @@ fn verdict(restored: &[RestoreProgress]) -> Result<(), CliError> {
         .filter(is_part)
         .partition(|step| step.address.is_some());
     // A catch-up reports an account once for each stage in which it fails.
-    let accounts = BTreeSet::from_iter(accounts.iter().map(|step| &step.address));
+    let accounts: BTreeSet<_> = accounts.iter().map(|step| &step.address).collect();
     match (accounts.len(), others.len()) {
         (0, 0) => Ok(()),
         (0, _) => Err(CliError::BackupIncomplete),

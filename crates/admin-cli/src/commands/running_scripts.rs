@@ -55,13 +55,17 @@ impl RunningScripts {
         let Some(scripts) = &self.0 else {
             return format!(" It was not checked whether Sieve scripts {activity}.");
         };
-        let names = BTreeSet::from_iter(scripts.iter().filter(applies).map(|item| item.name.as_str()));
+        let names: BTreeSet<_> = scripts
+            .iter()
+            .filter(applies)
+            .map(|item| item.name.as_str())
+            .collect();
         if names.is_empty() {
             return String::new();
         }
         format!(
             " These Sieve scripts {activity}: {}. See `facteur account inventory`.",
-            Vec::from_iter(names).join(", ")
+            names.into_iter().collect::<Vec<_>>().join(", ")
         )
     }
 }

@@ -255,7 +255,14 @@ fn obtain_consent(
             let mut what = format!(
                 "Mail that only site {name} has may no longer be salvageable, because its offloaded part may be deleted."
             );
-            let lost = Vec::from_iter(snapshot.topology.sites.reconciliation.lost.iter().copied());
+            let lost: Vec<_> = snapshot
+                .topology
+                .sites
+                .reconciliation
+                .lost
+                .iter()
+                .copied()
+                .collect();
             if let Some(groups) = cluster_state::format_groups(&lost) {
                 if !give_up_groups {
                     return Err(CliError::InvalidState(
@@ -334,11 +341,10 @@ fn parts(now: &ClusterSnapshot) -> Vec<Part> {
         } else {
             (topology.sites.standby.as_deref()?, wanted)
         };
-        let there = Vec::from_iter(
-            group
-                .members()
-                .filter(|(_, node)| topology.site_of(*node) == Some(site)),
-        );
+        let there: Vec<_> = group
+            .members()
+            .filter(|(_, node)| topology.site_of(*node) == Some(site))
+            .collect();
         Some(Part {
             name: format!("group {}", id.0),
             bytes: now.size(id) * copies as u64,

@@ -28,7 +28,7 @@ fn failure(status: u16, body: &[u8]) -> OAuthError {
     let document = serde_json::from_slice::<serde_json::Value>(body).unwrap_or_default();
     let parts =
         ["error", "error_description"].map(|name| document.get(name).and_then(|value| value.as_str()));
-    let text = Vec::from_iter(parts.into_iter().flatten()).join(": ");
+    let text = parts.into_iter().flatten().collect::<Vec<_>>().join(": ");
     if text.is_empty() {
         return OAuthError::Status(status);
     }

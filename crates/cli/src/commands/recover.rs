@@ -116,12 +116,11 @@ fn claim_backup(context: &ProcessContext, recover: &RecoverArguments) -> Result<
 /// Returns the line that leads into the catch-up, if one may be needed.
 fn next_step(context: &ProcessContext) -> String {
     let known = context.known.get();
-    let forks = Vec::from_iter(
-        known
-            .iter()
-            .flat_map(|known| known.backup.forks.values())
-            .flat_map(|forks| forks.values()),
-    );
+    let forks: Vec<_> = known
+        .iter()
+        .flat_map(|known| known.backup.forks.values())
+        .flat_map(|forks| forks.values())
+        .collect();
     if forks.is_empty() {
         return String::new();
     }

@@ -53,9 +53,9 @@ fn ask(settings: Settings, build: &Build) -> Result<std::sync::Arc<Topology>, Fa
 
 fn dropped<'a>(known: &'a Topology, kept: &RangeInclusive<u64>) -> Vec<&'a str> {
     let members = known.nodes.values().filter(|node| node.state != NodeState::Lost);
-    let numbered = Vec::from_iter(
-        members.filter_map(|node| Some((node.name.strip_prefix("node-")?.parse::<u64>().ok()?, node))),
-    );
+    let numbered: Vec<_> = members
+        .filter_map(|node| Some((node.name.strip_prefix("node-")?.parse::<u64>().ok()?, node)))
+        .collect();
     // The other site's release has the other numbers.
     let site = numbered
         .iter()
@@ -64,6 +64,8 @@ fn dropped<'a>(known: &'a Topology, kept: &RangeInclusive<u64>) -> Vec<&'a str> 
     let higher = numbered
         .iter()
         .filter(|(number, node)| number > kept.end() && Some(&node.site) == site);
-    let by_number = BTreeMap::from_iter(higher.map(|(number, node)| (number, node.name.as_str())));
+    let by_number: BTreeMap<_, _> = higher
+        .map(|(number, node)| (number, node.name.as_str()))
+        .collect();
     by_number.into_values().collect()
 }

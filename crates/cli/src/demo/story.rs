@@ -83,7 +83,7 @@ impl<'a> Stage<'a> {
         let others = OTHERS
             .iter()
             .flat_map(|(domain, users)| users.split(' ').map(move |user| format!("{user}@{domain}")));
-        let others = Vec::from_iter(others.zip((1..=120).step_by(5)));
+        let others: Vec<_> = others.zip((1..=120).step_by(5)).collect();
         let added =
             stream::iter(others).map(|(user, number)| async move { self.add(&user, number).await.map(drop) });
         added.buffer_unordered(CONCURRENT_ACCOUNTS).try_collect().await

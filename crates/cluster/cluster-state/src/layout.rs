@@ -142,7 +142,7 @@ impl ClusterState {
                 Err(hold) => Some(hold),
             },
         });
-        let mut splits = Vec::from_iter(begun);
+        let mut splits: Vec<_> = begun.into_iter().collect();
         if let Some(limit) = self.split_limit() {
             let due = planner.due(limit).into_iter();
             splits.extend(due.map(|from| SplitState {

@@ -202,12 +202,13 @@ impl ClusterState {
                 }
             }
         }
-        if let Some((node, groups)) = holder.zip(format_groups(&Vec::from_iter(last_copies))) {
+        if let Some((node, groups)) = holder.zip(format_groups(&last_copies.into_iter().collect::<Vec<_>>()))
+        {
             let node = self.name(node);
             return Err(Refusal::LastCopy { node, groups });
         }
-        if let Some(groups) = format_groups(&Vec::from_iter(at_risk)) {
-            let causes = Vec::from_iter(causes).join(", ");
+        if let Some(groups) = format_groups(&at_risk.into_iter().collect::<Vec<_>>()) {
+            let causes = causes.into_iter().collect::<Vec<_>>().join(", ");
             return Err(Refusal::QuorumAtRisk { groups, causes });
         }
         if let Disruption::Moves(moves) = disruption

@@ -155,7 +155,7 @@ impl ClusterState {
                 .filter(|_| switching.len() < self.topology.groups.len())
                 .map(recent),
         ];
-        Some(Vec::from_iter(parts.into_iter().flatten()).join(", and "))
+        Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", and "))
     }
 
     /// Returns why the filling of the standbys, or a switchover, cannot end until something changes.
@@ -183,7 +183,7 @@ impl ClusterState {
             let lacking = end.groups.iter().filter(|(id, group)| {
                 wanted.get(id) > Some(&group.standbys.len()) && group.founder.is_none()
             });
-            let lacking = format_groups(&Vec::from_iter(lacking.map(|(id, _)| *id)));
+            let lacking = format_groups(&lacking.map(|(id, _)| *id).collect::<Vec<_>>());
             let switching =
                 format_groups(&end.switching_groups()).map(|groups| (sites.destination().to_owned(), groups));
             switching.or(sites.standby.clone().zip(lacking))
@@ -267,7 +267,7 @@ impl ClusterState {
             .groups
             .iter()
             .filter(|(id, group)| is_needed(id, group));
-        format_groups(&Vec::from_iter(needed.map(|(id, _)| *id)))
+        format_groups(&needed.map(|(id, _)| *id).collect::<Vec<_>>())
             .map_or(Ok(()), |groups| Err(Refusal::StandbyNeeded { groups }))
     }
 
@@ -320,7 +320,7 @@ impl ClusterState {
             .map(|site| format!("{site} ({})", self.topology.sites.role(site)));
         Refusal::NoSuchSite {
             site: site.to_owned(),
-            known: Vec::from_iter(described).join(", "),
+            known: described.into_iter().collect::<Vec<_>>().join(", "),
         }
     }
 }

@@ -48,7 +48,7 @@ impl ClusterState {
             .iter()
             .copied()
             .filter(|id| !topology.awaits_first_batch(*id));
-        self.check_restorable(request, &Vec::from_iter(lacking))?;
+        self.check_restorable(request, &lacking.into_iter().collect::<Vec<_>>())?;
         if !request.accepts_risk
             && let Some(groups) = format_groups(&plan.minorities)
         {
@@ -75,7 +75,7 @@ impl ClusterState {
                 sign: format!("{} has heard from it in the last seconds", self.name(copy.node)),
             });
         }
-        let running = BTreeSet::from_iter(copies.iter().map(|copy| copy.report.replica));
+        let running: BTreeSet<_> = copies.iter().map(|copy| copy.report.replica).collect();
         copies.retain(|copy| copy.is_filled);
         let load = |node| plan.voters.values().filter(|(_, host)| *host == node).count();
         let Some(best) = copies
@@ -93,7 +93,7 @@ impl ClusterState {
             .iter()
             .all(|set| set.keys().filter(|voter| running.contains(voter)).count() * 2 > set.len())
         {
-            let mut voters = VoterSet::from_iter(sets.into_iter().flatten());
+            let mut voters: VoterSet = sets.into_iter().flatten().collect();
             // New voters may still lack the last bodies.
             let is_settled = voters == group.current_voters();
             voters.retain(|_, node| self.topology.nodes.contains_key(node));
@@ -104,9 +104,12 @@ impl ClusterState {
                 Some(point.map(|point| point.time))
             });
         }
-        let counted = Vec::from_iter(group.members().filter(|(replica, node)| {
-            !group.filling.contains(replica) && self.topology.site_of(*node) == Some(&plan.site)
-        }));
+        let counted: Vec<_> = group
+            .members()
+            .filter(|(replica, node)| {
+                !group.filling.contains(replica) && self.topology.site_of(*node) == Some(&plan.site)
+            })
+            .collect();
         let surviving = copies
             .iter()
             .filter(|copy| counted.contains(&(copy.report.replica, copy.node)));

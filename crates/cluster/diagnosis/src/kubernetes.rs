@@ -59,7 +59,7 @@ impl Workstation {
                 part.to_owned()
             }
         });
-        fix.advice = Vec::from_iter(parts).join("`") + if needs_stop { STOPPED } else { "" };
+        fix.advice = parts.into_iter().collect::<Vec<_>>().join("`") + if needs_stop { STOPPED } else { "" };
         if fix.on.is_none() || fix.command.contains("kubectl") {
             fix.command = self.command(&fix.command);
         }

@@ -12,7 +12,11 @@ const PAGE: &str = "See \"Something is lost\" in the manual.";
 /// the command too.
 #[must_use]
 pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix {
-    let survivors = Vec::from_iter(topology.nodes.iter().filter(|(id, _)| has_survived(**id)));
+    let survivors: Vec<_> = topology
+        .nodes
+        .iter()
+        .filter(|(id, _)| has_survived(**id))
+        .collect();
     if let Some(site) = &topology.sites.standby
         && !survivors.is_empty()
         && survivors.iter().all(|(_, node)| node.site == *site)
@@ -23,7 +27,7 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
     let complete = survivors
         .iter()
         .filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
-    let complete = Vec::from_iter(complete.map(|(_, node)| node.name.as_str()));
+    let complete: Vec<_> = complete.map(|(_, node)| node.name.as_str()).collect();
     if complete.is_empty() || topology.feature_level < FeatureLevel::REMEDIES {
         let command = format!("facteur restore --all --from {}", topology.cluster);
         let advice = format!(

@@ -91,7 +91,9 @@ impl Diagnosis {
         }
         let slots = &self.state.topology.slots;
         let groups = slots.groups().into_iter();
-        let led = BTreeSet::from_iter(groups.filter(|group| self.state.leader(*group).is_some()));
+        let led: BTreeSet<_> = groups
+            .filter(|group| self.state.leader(*group).is_some())
+            .collect();
         let served = (0..SLOT_COUNT)
             .filter(|slot| led.contains(&slots.group_of(Slot(*slot))))
             .count();

@@ -176,7 +176,7 @@ impl HedgedReader {
         let marked = |request: BoxFuture<'static, NextChunk>, is_hedge: bool| {
             request.map(move |next| (next, is_hedge))
         };
-        let mut running = FuturesUnordered::from_iter([marked(first, false)]);
+        let mut running: FuturesUnordered<_> = [marked(first, false)].into_iter().collect();
         let began = Instant::now();
         loop {
             match tokio::time::timeout(HEDGE_AFTER, running.next()).await {

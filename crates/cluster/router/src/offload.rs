@@ -228,7 +228,11 @@ impl Job {
                 .await?;
             let slots = (0..SLOT_COUNT).map(Slot);
             let moved = slots.filter(|slot| before.slots.group_of(*slot) != after.slots.group_of(*slot));
-            groups = Vec::from_iter(BTreeSet::from_iter(moved.map(|slot| after.slots.group_of(slot))));
+            groups = moved
+                .map(|slot| after.slots.group_of(slot))
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect::<Vec<_>>();
             before = after;
         }
         Ok(())

@@ -280,7 +280,7 @@ impl TopologyAccess {
         // All known hosts may have lost their replicas and be equally stale.
         let other = others.get(round % others.len().max(1)).cloned();
         let beside = async {
-            self.follow_each(Vec::from_iter(other)).await;
+            self.follow_each(other.into_iter().collect::<Vec<_>>()).await;
             std::future::pending().await
         };
         let is_followed = tokio::select! {

@@ -58,7 +58,7 @@ async fn exchange(
     if let Some(node) = context.peer.storage_node() {
         book.learn(node, &request.address);
     }
-    Ok(Vec::from_iter(book.known()).into_wire())
+    Ok(book.known().into_iter().collect::<Vec<_>>().into_wire())
 }
 
 messages! {

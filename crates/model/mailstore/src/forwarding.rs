@@ -190,7 +190,7 @@ impl<T> Default for TargetChange<T> {
 impl TargetChange<Target> {
     /// Applies the change. An added target replaces one with its address that has no account.
     pub fn apply_to(&self, targets: &mut BoundTargets) {
-        let added = BTreeSet::from_iter(self.added.iter().map(|target| &target.address));
+        let added: BTreeSet<_> = self.added.iter().map(|target| &target.address).collect();
         targets.retain(|target| {
             let is_displaced = target.account().is_none() && added.contains(&target.address);
             !(self.replaces || is_displaced || self.removed.iter().any(|removed| removed.is_same(target)))

@@ -246,7 +246,9 @@ impl<'a> Planner<'a> {
         let active = nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_gone(*node));
         let is_empty = |node: NodeId| group.standby_on(node).is_none();
         let has_room = |node: NodeId| !is_empty(node) || self.space.fits(id, node);
-        let mut open = Vec::from_iter(active.filter(|node| group.on(*node).is_none() && has_room(*node)));
+        let mut open: Vec<_> = active
+            .filter(|node| group.on(*node).is_none() && has_room(*node))
+            .collect();
         let rank = |node: &NodeId| {
             (
                 is_empty(*node),
@@ -259,13 +261,16 @@ impl<'a> Planner<'a> {
         let Some(shares) = &self.shares else {
             return open.into_iter().min_by_key(|node| self.count(*node));
         };
-        let loads = Vec::from_iter(open.into_iter().map(|node| (shares.load_with(node, id), node)));
+        let loads: Vec<_> = open
+            .into_iter()
+            .map(|node| (shares.load_with(node, id), node))
+            .collect();
         let staying = group
             .replicas
             .iter()
             .filter(|(replica, _)| Some(**replica) != leaving);
         self.topology
-            .emptiest(&loads, &Vec::from_iter(staying.map(|(_, node)| *node)))
+            .emptiest(&loads, &staying.map(|(_, node)| *node).collect::<Vec<_>>())
     }
 
     fn replaced(

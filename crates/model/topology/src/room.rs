@@ -30,7 +30,7 @@ pub fn nodes_to_compact(
     let disks = observed.disks.iter();
     let cramped =
         disks.filter(|(node, disk)| disk.garbage_bytes() > 0 && !space.leaves_room(**node, largest));
-    let cramped = BTreeSet::from_iter(cramped.map(|(node, _)| *node));
+    let cramped: BTreeSet<_> = cramped.map(|(node, _)| *node).collect();
     if cramped.is_empty() {
         return cramped;
     }

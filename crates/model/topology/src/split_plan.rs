@@ -106,7 +106,7 @@ impl<'a> SplitPlanner<'a> {
         let steps = splits
             .iter()
             .filter_map(|(to, split)| self.advance(*to, split).ok());
-        let mut commands = Vec::from_iter(steps);
+        let mut commands: Vec<_> = steps.into_iter().collect();
         if let Some(limit) = self.limit(bytes_max).filter(|_| splits.len() < SPLITS_MAX) {
             let new = self
                 .due(limit)
@@ -169,8 +169,9 @@ impl<'a> SplitPlanner<'a> {
     pub fn due(&self, limit: u64) -> Vec<GroupId> {
         let size = |id: &GroupId| self.divisible_bytes(*id).unwrap_or(0);
         let groups = self.slot_counts.keys().copied();
-        let mut due =
-            Vec::from_iter(groups.filter(|id| size(id) > limit && !self.topology.is_splitting(*id)));
+        let mut due: Vec<_> = groups
+            .filter(|id| size(id) > limit && !self.topology.is_splitting(*id))
+            .collect();
         due.sort_by_cached_key(|id| Reverse(size(id)));
         due
     }
@@ -290,15 +291,24 @@ impl<'a> SplitPlanner<'a> {
         let shares = Shares::new(topology, &self.observed.disks)?;
         let space = SpaceBudget::new(topology, &self.observed.disks);
         let bytes = usage.space_for(&space, topology, split.from, &split.slots);
-        let source = Vec::from_iter(topology.groups.get(&split.from)?.replicas.values().copied());
-        let mut open = Vec::from_iter(topology.primary_nodes().filter(|node| {
-            topology
-                .nodes
-                .get(node)
-                .is_some_and(|node| node.state == NodeState::Active)
-                && !self.observed.unreachable.contains_key(node)
-                && space.leaves_room(*node, bytes)
-        }));
+        let source: Vec<_> = topology
+            .groups
+            .get(&split.from)?
+            .replicas
+            .values()
+            .copied()
+            .collect();
+        let mut open: Vec<_> = topology
+            .primary_nodes()
+            .filter(|node| {
+                topology
+                    .nodes
+                    .get(node)
+                    .is_some_and(|node| node.state == NodeState::Active)
+                    && !self.observed.unreachable.contains_key(node)
+                    && space.leaves_room(*node, bytes)
+            })
+            .collect();
         // The source's nodes lose the mail that the new group gains.
         let load =
             |node: NodeId| shares.load_with_bytes(node, if source.contains(&node) { 0 } else { bytes });
@@ -322,7 +332,7 @@ impl Topology {
     pub fn is_as_redundant(&self, id: GroupId, other: GroupId) -> bool {
         let redundancy = |id| {
             self.groups.get(&id).map_or([0; 3], |group| {
-                let voters = Vec::from_iter(group.current_voters().into_values());
+                let voters: Vec<_> = group.current_voters().into_values().collect();
                 [
                     voters.len(),
                     self.zone_count(&voters),
@@ -338,6 +348,10 @@ impl Topology {
 
     /// A node without a zone is a zone of its own.
     fn zone_count(&self, nodes: &[NodeId]) -> usize {
-        BTreeSet::from_iter(nodes.iter().map(|node| self.zone(*node).ok_or(*node))).len()
+        nodes
+            .iter()
+            .map(|node| self.zone(*node).ok_or(*node))
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 }

@@ -30,7 +30,7 @@ impl Topology {
     pub(crate) fn suspect_batch(&self, to: GroupId, split: &Split) -> Option<SlotSet> {
         let setback = self.layout.setbacks.get(&to)?;
         let is_suspect = |slot: &Slot| setback.suspects.contains(*slot);
-        let left = Vec::from_iter(self.slots_left(split).filter(is_suspect));
+        let left: Vec<_> = self.slots_left(split).filter(is_suspect).collect();
         let count = if setback.tries < BATCH_TRIES_MAX {
             left.len()
         } else {

@@ -97,7 +97,7 @@ impl Topology {
             && !split.slots.is_empty()
             && self.slots_left(&split).count() == split.slots.len()
             && nodes.len() >= source.voters().len()
-            && BTreeSet::from_iter(&nodes).len() == nodes.len();
+            && nodes.iter().collect::<BTreeSet<_>>().len() == nodes.len();
         if !is_valid {
             return Err(Rejection::Invalid);
         }

@@ -30,8 +30,9 @@ pub fn plan_standbys(
 ) -> Vec<(GroupId, StandbyChange)> {
     let mut planner = StandbyPlanner::new(topology, observed, limits);
     let groups = topology.groups.iter();
-    let mut changes =
-        BTreeMap::from_iter(groups.filter_map(|(id, group)| Some((*id, planner.next_change(*id, group)?))));
+    let mut changes: BTreeMap<_, _> = groups
+        .filter_map(|(id, group)| Some((*id, planner.next_change(*id, group)?)))
+        .collect();
     let promoted = planner.promotions(&changes);
     changes.extend(promoted.into_iter().map(|id| (id, StandbyChange::Promote)));
     changes.into_iter().collect()
@@ -106,16 +107,15 @@ impl<'a> StandbyPlanner<'a> {
         }
         let mut staying = group.standbys.clone();
         staying.retain(|_, node| self.may_stay_on(group, *node));
-        let current = Vec::from_iter(
-            staying
-                .keys()
-                .copied()
-                .filter(|replica| self.is_current(*replica)),
-        );
+        let current: Vec<_> = staying
+            .keys()
+            .copied()
+            .filter(|replica| self.is_current(*replica))
+            .collect();
         if let Some(filled) = current.iter().find(|replica| group.filling.contains(replica)) {
             return Some(StandbyChange::MarkFilled(*filled));
         }
-        let nodes = Vec::from_iter(staying.values().copied());
+        let nodes: Vec<_> = staying.values().copied().collect();
         // Further standbys wait for the first, and then fetch their bodies from it.
         if staying.len() < wanted && (staying.is_empty() || !current.is_empty()) {
             let node = self.target(id, group, &nodes)?;
@@ -273,7 +273,7 @@ impl<'a> StandbyPlanner<'a> {
             return None;
         }
         let from = *nodes.iter().max_by_key(|node| self.load(**node))?;
-        let others = Vec::from_iter(nodes.iter().copied().filter(|node| *node != from));
+        let others: Vec<_> = nodes.iter().copied().filter(|node| *node != from).collect();
         let to = self.target(id, group, &others)?;
         let shared = |node| self.topology.in_zone_of(node, &others);
         let leaves_room = self.space.leaves_room(to, self.space.size(id));

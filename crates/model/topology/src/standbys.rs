@@ -96,12 +96,11 @@ impl Topology {
         group: &Group,
         point: impl Fn(ReplicaId, NodeId) -> Option<T>,
     ) -> Option<T> {
-        let mut points = Vec::from_iter(
-            group
-                .filled_standbys()
-                .into_iter()
-                .filter_map(|(replica, node)| point(replica, node)),
-        );
+        let mut points: Vec<_> = group
+            .filled_standbys()
+            .into_iter()
+            .filter_map(|(replica, node)| point(replica, node))
+            .collect();
         points.sort_unstable();
         points.into_iter().nth_back(self.standby_quorum(group) - 1)
     }

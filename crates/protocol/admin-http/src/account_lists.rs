@@ -67,7 +67,7 @@ impl AccountFilter {
     /// Returns `None` for the order by id.
     fn order(&self) -> Result<Option<ListOrder>, Problem> {
         if let Some(words) = &self.contains {
-            let parts = Vec::from_iter(words.split_whitespace().map(str::to_lowercase));
+            let parts: Vec<_> = words.split_whitespace().map(str::to_lowercase).collect();
             return match (self.order, &self.prefix, parts.len()) {
                 (Some(Order::Address), None, 1..=WORDS_MAX) => Ok(Some(ListOrder::Containing(parts))),
                 _ => Err(Problem::invalid(

@@ -188,7 +188,7 @@ async fn describe_provider(shared: &Shared) -> Option<(Value, String)> {
     let origins = called
         .filter_map(|uri| origin_of(&uri))
         .filter(|_| !client.is_confidential());
-    Some((provider, Vec::from_iter(origins).join(" ")))
+    Some((provider, origins.into_iter().collect::<Vec<_>>().join(" ")))
 }
 
 /// Redeems an authorization code with the client's secret. The browser has the PKCE verifier, checks the nonce, and logs in with the token.

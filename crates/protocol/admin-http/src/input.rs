@@ -249,7 +249,11 @@ pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<S
 /// Parses the new targets of a team address or a forward, which somebody may have pasted.
 pub(crate) fn targets(field: &str, texts: &[String], count_max: usize) -> Result<Targets, Problem> {
     // One more than the limit is enough for the refusal.
-    let plain = Vec::from_iter(texts.iter().take(count_max + 1).map(|text| plain_address(text)));
+    let plain: Vec<_> = texts
+        .iter()
+        .take(count_max + 1)
+        .map(|text| plain_address(text))
+        .collect();
     stored_targets(field, &plain, count_max)
 }
 

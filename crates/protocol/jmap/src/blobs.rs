@@ -234,7 +234,7 @@ impl User {
             let opened = timeout(PATIENCE, guest.open_email(id, part)).await;
             opened.unwrap_or_else(|_| Err(silent_owner()))
         });
-        let mut asked = FuturesUnordered::from_iter(asked);
+        let mut asked: FuturesUnordered<_> = asked.into_iter().collect();
         // The blob is absent only if every owner has said so.
         let mut failure = owners.is_partial.then(silent_owner);
         while let Some(opened) = asked.next().await {

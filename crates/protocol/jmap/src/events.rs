@@ -168,7 +168,7 @@ impl Source {
     }
 
     fn shared_digest(&self) -> Option<String> {
-        let states = Vec::from_iter(self.shared.iter().map(|watched| event_id(watched.told)));
+        let states: Vec<_> = self.shared.iter().map(|watched| event_id(watched.told)).collect();
         (!states.is_empty()).then(|| ids::digest(&json!(states)))
     }
 

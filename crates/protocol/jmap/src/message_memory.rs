@@ -113,7 +113,11 @@ pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) 
             messages.extend(records.values().map(Content::of));
         }
     }
-    let emails = BTreeSet::from_iter(messages.iter().flat_map(|message| &message.emails).copied());
+    let emails: BTreeSet<_> = messages
+        .iter()
+        .flat_map(|message| &message.emails)
+        .copied()
+        .collect();
     let sizes = sizes(user, emails.into_iter().take(EMAILS_MAX).collect()).await?;
     let largest = messages.iter().map(|message| {
         let stored = message.emails.iter().filter_map(|id| sizes.get(id)).sum();

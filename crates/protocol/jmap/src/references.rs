@@ -25,12 +25,11 @@ pub(crate) fn resolve(
     earlier: &[Invocation],
     memory: &mut Reservation,
 ) -> Result<Arguments, MethodError> {
-    let names = Vec::from_iter(
-        arguments
-            .keys()
-            .filter_map(|name| name.strip_prefix('#'))
-            .map(str::to_owned),
-    );
+    let names: Vec<_> = arguments
+        .keys()
+        .filter_map(|name| name.strip_prefix('#'))
+        .map(str::to_owned)
+        .collect();
     for name in names {
         if arguments.contains_key(&name) {
             return Err(MethodError::arguments(format!(

@@ -90,7 +90,7 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
     let others = names
         .filter_map(|id| user.named_account(id?.as_str()?))
         .filter(User::is_guest);
-    let accounts = Vec::from_iter([user.clone()].into_iter().chain(others));
+    let accounts: Vec<_> = [user.clone()].into_iter().chain(others).collect();
     let mut call = Call::new(
         &accounts,
         memory,

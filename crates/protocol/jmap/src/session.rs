@@ -41,7 +41,10 @@ pub(crate) async fn serve(
     let account = user.account_id();
     let address = user.session.storage.address();
     let message_bytes_max = user.service.options.message_bytes_max;
-    let mut capabilities = Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), json!({}))));
+    let mut capabilities: Map<_, _> = CAPABILITIES
+        .map(|name| (name.to_owned(), json!({})))
+        .into_iter()
+        .collect();
     let mut of_account = capabilities.clone();
     capabilities[CORE] = json!({
         "maxSizeUpload": message_bytes_max,
@@ -71,7 +74,7 @@ pub(crate) async fn serve(
     Ok(Json(json!({
         "capabilities": capabilities,
         "accounts": accounts,
-        "primaryAccounts": Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), account.as_str().into()))),
+        "primaryAccounts": CAPABILITIES.map(|name| (name.to_owned(), account.as_str().into())).into_iter().collect::<Map<_, _>>(),
         "username": address,
         "apiUrl": format!("{base}{}", request::PATH),
         "downloadUrl": format!("{base}/jmap/download/{{accountId}}/{{blobId}}/{{name}}?type={{type}}"),

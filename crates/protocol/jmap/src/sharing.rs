@@ -165,8 +165,9 @@ impl User {
             .entries
             .iter()
             .filter(|entry| entry.subscribed && entry.mailbox.is_none());
-        let subscribed =
-            BTreeSet::from_iter(subscribed.filter_map(|entry| Some(split_shared(&entry.name, None)?.0)));
+        let subscribed: BTreeSet<_> = subscribed
+            .filter_map(|entry| Some(split_shared(&entry.name, None)?.0))
+            .collect();
         let addresses = public.into_iter().chain(subscribed.iter().take(OWNERS_MAX));
         let named = join_all(addresses.map(|address| self.owner_at(address))).await;
         let is_partial = named.iter().any(Result::is_err);
@@ -177,9 +178,11 @@ impl User {
             .filter_map(|owner| owner.ok().flatten())
             .chain(granting)
             .filter(|owner| seen.insert(owner.account));
-        let candidates = Vec::from_iter(candidates.take(OWNERS_MAX + usize::from(public.is_some())));
+        let candidates: Vec<_> = candidates
+            .take(OWNERS_MAX + usize::from(public.is_some()))
+            .collect();
         let asked = join_all(candidates.into_iter().map(|owner| self.confirm(owner))).await;
-        let found = Vec::from_iter(asked.into_iter().flatten());
+        let found: Vec<_> = asked.into_iter().flatten().collect();
         self.session.share.owners.lock().clone_from(&found);
         Ok(Owners { found, is_partial })
     }

@@ -30,9 +30,11 @@ impl LinkWatcher {
         loop {
             let mut obsolete = std::mem::take(&mut watched);
             for node in self.nodes() {
-                let task = obsolete
-                    .remove(&node)
-                    .unwrap_or_else(|| JoinSet::from_iter([self.clone().watch(node.clone())]));
+                let task = obsolete.remove(&node).unwrap_or_else(|| {
+                    [self.clone().watch(node.clone())]
+                        .into_iter()
+                        .collect::<JoinSet<_>>()
+                });
                 watched.insert(node, task);
             }
             for ((name, _), mut task) in obsolete {

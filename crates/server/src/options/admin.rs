@@ -120,7 +120,9 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         ),
     ];
     let broken = rules.into_iter().filter(|(is_broken, _)| *is_broken);
-    let mut problems = Vec::from_iter(broken.map(|(_, problem)| format!("settings: {problem}")));
+    let mut problems: Vec<_> = broken
+        .map(|(_, problem)| format!("settings: {problem}"))
+        .collect();
     // The check of files reports one that cannot be read.
     if let Some(file) = console.logo_file.as_deref().filter(|_| is_served)
         && let Ok(Err(cause)) = read_logo(file).map(|bytes| Logo::new(&bytes))

@@ -31,11 +31,11 @@ pub fn kinds(settings: &Settings) -> EventKinds {
 /// Returns what is wrong with `[webhook]`.
 pub fn problems(settings: &Settings) -> Vec<String> {
     let webhook = &settings.webhook;
-    let mut problems = Vec::from_iter(
-        endpoint(settings)
-            .err()
-            .map(|error| format!("settings: `webhook.url`: {error}")),
-    );
+    let mut problems: Vec<_> = endpoint(settings)
+        .err()
+        .map(|error| format!("settings: `webhook.url`: {error}"))
+        .into_iter()
+        .collect();
     let stores = settings.server.roles.contains(&settings::Role::Storage);
     if stores && webhook.url.is_some() && webhook.secret_file.is_none() {
         problems.push("settings: `webhook.url` needs `webhook.secret_file`; create a secret with `openssl rand -base64 32`".to_owned());

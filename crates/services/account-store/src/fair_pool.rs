@@ -108,7 +108,7 @@ impl FairPool {
             Ok::<_, StoreError>(results)
         };
         let results = try_join_all((0..WORKERS.min(count)).map(worker)).await?;
-        let mut results = Vec::from_iter(results.into_iter().flatten());
+        let mut results: Vec<_> = results.into_iter().flatten().collect();
         results.sort_unstable_by_key(|(position, _)| *position);
         Ok(results.into_iter().map(|(_, result)| result).collect())
     }

@@ -64,7 +64,7 @@ fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineag
     let keys = summary.thread_keys();
     let topic = topic(summary.sort_keys().base_subject)
         .filter(|_| level >= FeatureLevel::SUBMISSIONS && keys.first().is_some());
-    let mut ancestors = Vec::from_iter(keys.valid_ancestors());
+    let mut ancestors: Vec<_> = keys.valid_ancestors().collect();
     ancestors.extend(
         keys.in_reply_to()
             .filter(|id| id.contains(&b'@') && !ancestors.contains(id)),
@@ -87,17 +87,16 @@ fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineag
 /// Hashes the letters and digits of a base subject (RFC 5256 §2.1), without what other languages and gateways add.
 fn topic(base_subject: &[u8]) -> Option<ThreadId> {
     let tagged = String::from_utf8_lossy(base_subject);
-    let subject = String::from_iter(
-        tagged
-            .split('[')
-            .map(|part| part.split_once(']').map_or(part, |(_, rest)| rest)),
-    );
+    let subject: String = tagged
+        .split('[')
+        .map(|part| part.split_once(']').map_or(part, |(_, rest)| rest))
+        .collect();
     let rest = std::iter::successors(Some(&*subject), |text| without_prefix(text.trim_start())).last()?;
-    let letters = String::from_iter(
-        rest.chars()
-            .filter(|character| character.is_alphanumeric())
-            .take(TOPIC_CHARS),
-    );
+    let letters: String = rest
+        .chars()
+        .filter(|character| character.is_alphanumeric())
+        .take(TOPIC_CHARS)
+        .collect();
     (!letters.is_empty()).then(|| ThreadId([0; 12]).about(letters.as_bytes()))
 }
 

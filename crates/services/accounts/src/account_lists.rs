@@ -123,7 +123,7 @@ impl AccountRouter {
         let mut end = cut(&mut entries, scanned);
         entries.retain(|entry| is_wanted(&entry.name));
         end = cut(&mut entries, query.limit).or(end);
-        let ids = Vec::from_iter(entries.iter().map(|entry| entry.account));
+        let ids: Vec<_> = entries.iter().map(|entry| entry.account).collect();
         let mut list = self.current_accounts(name, &ids, query).await?;
         // An interrupted rename leaves an account under its old name.
         list.accounts
@@ -146,7 +146,7 @@ impl AccountRouter {
         let ranked = &survey.ranked(ranking).first;
         let page = ranked.iter().skip(start).take(query.limit.into());
         let mut list = self
-            .current_accounts(name, &Vec::from_iter(page.copied()), query)
+            .current_accounts(name, &page.copied().collect::<Vec<_>>(), query)
             .await?;
         list.accounts.retain(|info| ranking.includes(info, self.now()));
         let end = start.saturating_add(query.limit.into());
@@ -169,11 +169,10 @@ impl AccountRouter {
         let mut list = AccountList::default();
         let mut unavailable = BTreeSet::new();
         for round in ids.chunks(CONCURRENT_CALLS_MAX) {
-            let round = Vec::from_iter(
-                round
-                    .iter()
-                    .filter(|id| !unavailable.contains(&self.group_at(**id))),
-            );
+            let round: Vec<_> = round
+                .iter()
+                .filter(|id| !unavailable.contains(&self.group_at(**id)))
+                .collect();
             let found = join_all(round.iter().map(|id| router.account_in(name, **id))).await;
             for (id, found) in round.into_iter().zip(found) {
                 match found {

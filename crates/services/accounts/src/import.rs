@@ -195,11 +195,10 @@ impl AccountRouter {
         };
         let mut identities = identities.into_iter();
         let identified = |batch: Vec<MessageWithContent>| {
-            Vec::from_iter(
-                batch
-                    .into_iter()
-                    .map(|message| (message, identities.next().flatten())),
-            )
+            batch
+                .into_iter()
+                .map(|message| (message, identities.next().flatten()))
+                .collect::<Vec<_>>()
         };
         let batches = in_batches(messages).into_iter().map(identified);
         let added: Vec<_> = batches

@@ -58,7 +58,9 @@ impl MtaDirectory for AccountRouter {
         let owner = Box::pin(self.resolve_recipient(address, Purpose::Sending)).await?;
         if owner.backend.is_some() {
             // The user has no account here yet.
-            return Ok(Vec::from_iter(Address::prepared(owner.address.as_str())));
+            return Ok(Address::prepared(owner.address.as_str())
+                .into_iter()
+                .collect::<Vec<_>>());
         }
         let account = owner.account;
         match self

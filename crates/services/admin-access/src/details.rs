@@ -108,7 +108,7 @@ pub(crate) fn describe_selection(selection: &MailSelection) -> String {
             .then(|| "with subfolders".to_owned()),
         selection.is_duplicate.then(|| "duplicates".to_owned()),
     ];
-    Vec::from_iter(conditions.into_iter().flatten()).join(", ")
+    conditions.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn describe_forward_change(change: &TargetChange, keeps_copy: Option<bool>) -> String {

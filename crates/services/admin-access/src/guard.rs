@@ -296,7 +296,7 @@ impl Permit<'_> {
         mut self,
         result: Result<Inventory, StoreError>,
     ) -> Result<Inventory, StoreError> {
-        let disabled = Vec::from_iter(result.iter().flat_map(Inventory::descriptions));
+        let disabled: Vec<_> = result.iter().flat_map(Inventory::descriptions).collect();
         if let Some(entry) = &mut self.entry
             && !disabled.is_empty()
         {

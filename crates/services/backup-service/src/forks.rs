@@ -230,7 +230,7 @@ impl NodeBackups {
                     .boxed()
                     .try_collect()
                     .await?;
-                let behind = Forks::from_iter(compared.into_iter().flatten());
+                let behind: Forks = compared.into_iter().flatten().collect();
                 let complete = groups
                     .into_iter()
                     .filter(|group| !behind.contains_key(group))

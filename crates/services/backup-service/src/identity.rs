@@ -86,12 +86,11 @@ impl BackupService {
             Err(backup::Error::NoSuchAccount) => Vec::new(),
             owners => owners.map_err(store_error)?,
         };
-        let former = Vec::from_iter(
-            owners
-                .iter()
-                .filter(|owner| **owner != id)
-                .map(ToString::to_string),
-        );
+        let former: Vec<_> = owners
+            .iter()
+            .filter(|owner| **owner != id)
+            .map(ToString::to_string)
+            .collect();
         Ok((!former.is_empty()).then(|| {
             format!(
                 "{address} is account {id} now, which this backup does not contain; it has belonged to {}, whose mail you \

@@ -133,7 +133,7 @@ impl BackupAgent {
             .keys()
             .copied()
             .filter(|other| ![GroupId(0), group].contains(other));
-        let mut others = Vec::from_iter(others);
+        let mut others: Vec<_> = others.into_iter().collect();
         if u32::try_from(others.len() + 1).is_ok_and(|count| known.slots == SlotMap::even(count)) {
             others.clear();
         }
@@ -268,10 +268,13 @@ impl BackupAgent {
         let content = self.store.content_store();
         let mut lacking = 0;
         // An interrupted run has stored these. Adopting them keeps the sweep from removing them.
-        for blob in Vec::from_iter(blobs.extract_if(.., |blob| content.has(group, *blob))) {
+        for blob in blobs
+            .extract_if(.., |blob| content.has(group, *blob))
+            .collect::<Vec<_>>()
+        {
             content.adopt(group, blob, group).await?;
         }
-        for names in Vec::from_iter(blobs).chunks(CONCURRENT_BODIES) {
+        for names in blobs.into_iter().collect::<Vec<_>>().chunks(CONCURRENT_BODIES) {
             let bodies = saved.bodies(names).await.map_err(store_error)?;
             lacking += bodies.iter().filter(|body| body.is_none()).count();
             let stores = bodies.into_iter().flatten().map(|body| async move {

@@ -75,7 +75,7 @@ impl BackupService {
     /// Includes the groups without slots: until one is saved, a restore finds the accounts that it had in an abandoned history.
     fn mail_groups(&self) -> Vec<GroupId> {
         let known = self.backups.store.replication().known_topology();
-        let mut groups = BTreeSet::from_iter(self.router.groups());
+        let mut groups: BTreeSet<_> = self.router.groups().into_iter().collect();
         groups.extend(known.iter().flat_map(|known| known.groups.keys()));
         groups.remove(&replicas::TOPOLOGY);
         groups.into_iter().collect()

@@ -92,7 +92,7 @@ impl BackupAgent {
             .log_heads()
             .await
             .map_err(|error| StoreError::Internal(error.to_string()))?;
-        let groups = Vec::from_iter(self.replicas.placement().here().map(|(group, _)| group));
+        let groups: Vec<_> = self.replicas.placement().here().map(|(group, _)| group).collect();
         let groups = stream::iter(groups.into_iter().filter(|group| *group != replicas::TOPOLOGY)).map(Ok);
         groups
             .try_for_each_concurrent(CONCURRENT_READS, |group| async move {

@@ -74,7 +74,7 @@ impl GroupFiles {
         let takeovers = self.takeovers().await?;
         let terms = self.last_terms(takeover).await?.into_iter().rev();
         let terms = terms.filter(|last| !Takeover::lies_between(*last, term));
-        let mut histories = Vec::from_iter(terms.map(|last| takeovers.of_term(last)));
+        let mut histories: Vec<_> = terms.map(|last| takeovers.of_term(last)).collect();
         histories.dedup();
         let newest = histories.first().copied();
         histories.retain(|history| Some(*history) == newest || !takeovers.is_settled(*history, takeover));

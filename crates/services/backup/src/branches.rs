@@ -137,7 +137,7 @@ impl Search<'_> {
         let writer = branch.files.last().and_then(|(_, writer)| *writer);
         let later = self.files.segments.partition_point(|name| name.first < first);
         let candidates = self.files.segments.iter().skip(later).take(SUCCESSORS_READ_MAX);
-        for name in Vec::from_iter(candidates.copied()) {
+        for name in candidates.copied().collect::<Vec<_>>() {
             let link = self.outline(name).await?.map(|outline| outline.link);
             // A file in between may be lost.
             let follows =
@@ -210,7 +210,7 @@ impl Search<'_> {
     /// Replaces the files in which two branches overlap. A later run makes the rest of the longer one usable.
     fn leave_gap(&mut self, short: &Branch, long: &Branch) {
         let files = short.files.iter().chain(&long.files).map(|(name, _)| *name);
-        let names = BTreeSet::from_iter(files.filter(|name| name.first <= short.last_index()));
+        let names: BTreeSet<_> = files.filter(|name| name.first <= short.last_index()).collect();
         let last = names.iter().max_by_key(|name| name.last.index);
         let gap = names.first().zip(last).map(|(first, last)| {
             SegmentName {

@@ -182,7 +182,7 @@ impl Repository {
         let mut uncovered = BTreeMap::new();
         for (release, slots) in coverage.released.clone().into_iter().rev() {
             let is_open = |slot: &Slot| !coverage.owners.contains_key(slot) && !handed_over.contains(slot);
-            let mut slots = BTreeSet::from_iter(slots.into_iter().filter(is_open));
+            let mut slots: BTreeSet<_> = slots.into_iter().filter(is_open).collect();
             let is_newest = slots.iter().all(|slot| !uncovered.contains_key(slot));
             slots.retain(|slot| {
                 coverage

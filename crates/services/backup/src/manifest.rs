@@ -96,7 +96,7 @@ impl Manifest {
     pub(crate) fn retain_runs(&mut self, retention: &Retention, kept: &BTreeSet<RunName>) {
         let recorded = self.lines.values().flat_map(|line| &line.runs);
         let all: BTreeSet<RunName> = recorded.chain(kept).copied().collect();
-        let due = retention.kept(&Vec::from_iter(all));
+        let due = retention.kept(&all.into_iter().collect::<Vec<_>>());
         for line in self.lines.values_mut() {
             line.runs.retain(|run| kept.contains(run) || due.contains(run));
         }

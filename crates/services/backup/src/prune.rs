@@ -102,7 +102,7 @@ impl Plan {
         }
         let mut kept: BTreeSet<RunName> = records.runs.iter().map(|(_, run)| *run).collect();
         for (line, recorded) in &manifest.lines {
-            let runs = Vec::from_iter(recorded.runs.iter().copied());
+            let runs: Vec<_> = recorded.runs.iter().copied().collect();
             kept.extend(
                 retention
                     .base(&runs, now)

@@ -143,7 +143,7 @@ impl<'a> ItemScan<'a> {
             && bytes < PACK_BYTES as u64
             && let Some(pack) = self.packs.next()
         {
-            let mut items = Vec::from_iter(pack.index.locations(0));
+            let mut items: Vec<_> = pack.index.locations(0).collect();
             items.retain(|(name, _)| self.unread.contains(&short(name)));
             if !items.is_empty() {
                 bytes += pack.file.bytes;
@@ -161,7 +161,7 @@ async fn read_frames(
     pack: &Pack,
     items: Vec<(BlobId, ItemLocation)>,
 ) -> Result<Vec<Frame>> {
-    let ranges = Vec::from_iter(items.iter().map(|(_, location)| location.range()));
+    let ranges: Vec<_> = items.iter().map(|(_, location)| location.range()).collect();
     let frames = match files.get_ranges(&names::pack(pack.file.id), &ranges).await {
         Err(error) if error.is_loss() => Vec::new(),
         frames => frames?,

@@ -26,7 +26,7 @@ impl Retention {
     /// Returns the runs that are kept as snapshots, given all of a group's runs in order.
     pub(crate) fn kept(&self, runs: &[RunName]) -> BTreeSet<RunName> {
         let complete: Vec<RunName> = runs.iter().copied().filter(|run| run.is_complete).collect();
-        let mut kept = BTreeSet::from_iter(complete.last().copied());
+        let mut kept: BTreeSet<_> = complete.last().copied().into_iter().collect();
         for (count, days) in [(self.daily, 1), (self.weekly, 7), (self.monthly, 30)] {
             kept.extend(
                 last_of_each(&complete, DAY * days).take(usize::try_from(count).unwrap_or(usize::MAX)),

@@ -60,7 +60,7 @@ impl Repository {
     /// # Errors
     /// When the destination does not respond.
     pub async fn verify(&self, last_group: Option<GroupId>, progress: &Progress) -> Result<BTreeSet<Fault>> {
-        let mut faults = BTreeSet::from_iter(self.verify_marker().await?);
+        let mut faults: BTreeSet<_> = self.verify_marker().await?.into_iter().collect();
         for group in self.groups().await? {
             faults.append(&mut self.group(group).verify(progress).await?);
             // A cluster that knows its groups is still saving, and fills the end of the log in again itself.

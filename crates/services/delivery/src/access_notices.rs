@@ -59,7 +59,7 @@ impl AccessNotice {
 }
 
 fn forwarded(targets: &BoundTargets) -> Option<(&'static str, String)> {
-    let addresses = Vec::from_iter(targets.iter().map(|target| target.address.as_str()));
+    let addresses: Vec<_> = targets.iter().map(|target| target.address.as_str()).collect();
     let change = format!("A forward of your mail to {} was set up", addresses.join(", "));
     (!addresses.is_empty()).then_some(("Your mail is now forwarded", change))
 }

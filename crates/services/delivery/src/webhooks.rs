@@ -134,12 +134,12 @@ impl Webhooks {
     async fn commit_departing(&self) {
         let mut departures = self.store.replication().departures();
         while departures.changed().await.is_ok() {
-            let mut queues = Vec::from_iter(
-                self.progress
-                    .lock()
-                    .iter()
-                    .map(|(queue, progress)| (*queue, *progress)),
-            );
+            let mut queues: Vec<_> = self
+                .progress
+                .lock()
+                .iter()
+                .map(|(queue, progress)| (*queue, *progress))
+                .collect();
             queues.retain(|(queue, progress)| progress.uncommitted.is_some() && self.is_departing(*queue));
             let commit = |(queue, progress): (AccountQueue, Progress)| async move {
                 if let Err(error) = self

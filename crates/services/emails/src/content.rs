@@ -51,7 +51,7 @@ impl EmailService {
             thread: ThreadId::of(summary.thread_keys().first(), id),
             has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
         });
-        let mut stamps = HashMap::<_, _>::from_iter(stamps.await?);
+        let mut stamps: HashMap<_, _> = stamps.await?.into_iter().collect();
         for (id, email) in emails {
             if let Some((thread, stamp)) = email.joined_thread.zip(stamps.get_mut(&id)) {
                 stamp.thread = thread;
@@ -78,7 +78,9 @@ impl EmailService {
                 ))
             });
             // Every missing body is noted before the first error is returned.
-            Vec::from_iter(derived)
+            derived
+                .into_iter()
+                .collect::<Vec<_>>()
                 .into_iter()
                 .collect::<Result<Vec<_>, StoreError>>()
         };
@@ -110,7 +112,7 @@ impl EmailService {
         account: AccountId,
         messages: Vec<(MailboxId, Uid)>,
     ) -> Result<Vec<MessageRecord>, StoreError> {
-        let messages = BTreeSet::from_iter(messages);
+        let messages: BTreeSet<_> = messages.into_iter().collect();
         let count = messages.len();
         let records = self.store.read_messages(account, count as u64, move |rows| {
             let mut by_mailbox = BTreeMap::<MailboxId, UidSet>::new();
@@ -188,7 +190,9 @@ impl EmailService {
             let wanted = messages.to_vec();
             let step = move |range: Range<usize>, content: &GroupContent| {
                 let summaries = wanted[range].iter().map(|message| summary(content, message.blob));
-                Vec::from_iter(summaries)
+                summaries
+                    .into_iter()
+                    .collect::<Vec<_>>()
                     .into_iter()
                     .collect::<Result<Vec<_>, _>>()
             };
@@ -212,16 +216,19 @@ impl EmailService {
         let group = self.store.group_of(account);
         let cache = Arc::clone(&self.part_sizes);
         let parts = SummaryRef::parse(&summary).map_err(|_| DAMAGED)?.parts();
-        let parts = Vec::from_iter(parts.iter().map(|part| {
-            let is_encoded = matches!(
-                part.encoding(),
-                TransferEncoding::Base64 | TransferEncoding::QuotedPrintable
-            );
-            (
-                part.body(),
-                (is_encoded && part.kind() == PartKind::Leaf).then(|| part.encoding()),
-            )
-        }));
+        let parts: Vec<_> = parts
+            .iter()
+            .map(|part| {
+                let is_encoded = matches!(
+                    part.encoding(),
+                    TransferEncoding::Base64 | TransferEncoding::QuotedPrintable
+                );
+                (
+                    part.body(),
+                    (is_encoded && part.kind() == PartKind::Leaf).then(|| part.encoding()),
+                )
+            })
+            .collect();
         if parts.iter().all(|(_, encoding)| encoding.is_none()) {
             return Ok(parts.iter().map(|(body, _)| body.len()).collect());
         }

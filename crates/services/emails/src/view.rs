@@ -188,7 +188,10 @@ impl View {
             ..Located::default()
         };
         // A set of UIDs is cheapest to build in ascending order.
-        for (mailbox, uid) in BTreeSet::from_iter(copies.map(|copy| (copy.mailbox, copy.uid))) {
+        for (mailbox, uid) in copies
+            .map(|copy| (copy.mailbox, copy.uid))
+            .collect::<BTreeSet<_>>()
+        {
             located.copies.entry(mailbox).or_default().insert(uid);
         }
         located

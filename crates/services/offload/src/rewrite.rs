@@ -154,7 +154,7 @@ impl Offloader {
                     format!("{}:{}", first.get(), last.get())
                 }
             });
-            let uids = Vec::from_iter(ranges).join(",");
+            let uids = ranges.into_iter().collect::<Vec<_>>().join(",");
             tracing::error!(account = %owner.1, pack = %id, uids, "offloaded mail is neither in its object nor in the backup");
             tally.lock().fail(format!(
                 "{address}: UID {uids} of {mailbox} cannot be read: the object of pack {id} is missing or damaged, and the backup cannot replace it"

@@ -61,7 +61,9 @@ impl SearchService {
             });
             let mut found = lookup.await?;
             if let Some(uid) = query.uid {
-                found.messages = found.messages.intersection(&UidSet::from_iter([uid]));
+                found.messages = found
+                    .messages
+                    .intersection(&[uid].into_iter().collect::<UidSet>());
             }
             let conditions = conditions(query);
             if !conditions.is_empty() || query.uid.is_some() {

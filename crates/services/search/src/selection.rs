@@ -123,7 +123,7 @@ impl SearchService {
             });
             return Ok(counts.take(PREVIEW_MESSAGES_MAX).collect());
         }
-        let records = Vec::from_iter(found.samples.iter().map(|(_, record)| *record));
+        let records: Vec<_> = found.samples.iter().map(|(_, record)| *record).collect();
         let describe = move |content: &GroupContent| senders_and_subjects(content, &records);
         let headers = self
             .store
@@ -150,7 +150,7 @@ impl SearchService {
         selection: &MailSelection,
         messages: &[Message],
     ) -> Result<Vec<Option<bool>>, StoreError> {
-        let records = Vec::from_iter(messages.iter().map(|(_, record)| *record));
+        let records: Vec<_> = messages.iter().map(|(_, record)| *record).collect();
         let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
         let owner = (self.store.group_of(account), account);
         let selection = selection.clone();

@@ -357,7 +357,7 @@ fn count_live(store: &AccountStore, (group, account): (GroupId, AccountId), inde
         });
     match queried.and(listed.map_err(StoreError::from)) {
         Ok(()) => {
-            let named = ReferencedBlobs::from_iter(blobs);
+            let named: ReferencedBlobs = blobs.into_iter().collect();
             let is_named = |message: &&ContentKey| named.contains_prefix(message.0.to_be_bytes());
             indexed.iter().filter(is_named).count()
         }

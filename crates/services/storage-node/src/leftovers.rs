@@ -114,9 +114,12 @@ impl Node {
         }
         let domains = router.domain_list().await?.into_iter();
         let claimed = domains.filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
-        let existing = BTreeSet::from_iter(claimed.map(|domain| domain.name));
+        let existing: BTreeSet<_> = claimed.map(|domain| domain.name).collect();
         let missing = named.iter().filter(|(name, _)| !existing.contains(name));
-        for account in Vec::from_iter(missing.flat_map(|(_, accounts)| accounts.clone())) {
+        for account in missing
+            .flat_map(|(_, accounts)| accounts.clone())
+            .collect::<Vec<_>>()
+        {
             router
                 .reconcile_links_of(&self.store.read_account(account, tables::account_info).await?)
                 .await?;

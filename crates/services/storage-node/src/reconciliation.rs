@@ -49,9 +49,12 @@ impl Membership {
     async fn restore_lost_groups(self: Arc<Self>) -> Round {
         let mut failures = GroupFailures::default();
         if let Some(topology) = self.unreconciled() {
-            let mut here = Vec::from_iter(topology.sites.reconciliation.lost.iter().copied());
+            let mut here: Vec<_> = topology.sites.reconciliation.lost.iter().copied().collect();
             here.retain(|group| self.replicas.placement().replica_here(*group).is_some());
-            let restores = Vec::from_iter(here.iter().map(|group| self.restore_group(*group, &topology)));
+            let restores: Vec<_> = here
+                .iter()
+                .map(|group| self.restore_group(*group, &topology))
+                .collect();
             for (group, restored) in here.into_iter().zip(join_all(restores).await) {
                 if let Err(error) = restored {
                     tracing::warn!(group = group.0, %error, "failed to restore a lost group from the backup; will retry");
@@ -66,7 +69,10 @@ impl Membership {
         let mut failures = GroupFailures::default();
         if let Some(topology) = self.unreconciled() {
             let led = topology.sites.reconciliation.unchecked.iter().copied();
-            for group in Vec::from_iter(led.filter(|group| self.replicas.leads(*group))) {
+            for group in led
+                .filter(|group| self.replicas.leads(*group))
+                .collect::<Vec<_>>()
+            {
                 failures.note(group, self.check_group(group, &topology).await);
             }
         }
@@ -112,12 +118,11 @@ impl Membership {
             .boxed()
             .try_collect()
             .await?;
-        let domains = BTreeSet::from_iter(
-            domains
-                .into_iter()
-                .flatten()
-                .take(topology::Reconciliation::NAMES_MAX),
-        );
+        let domains: BTreeSet<_> = domains
+            .into_iter()
+            .flatten()
+            .take(topology::Reconciliation::NAMES_MAX)
+            .collect();
         if !domains.is_empty() && topology.feature_level >= FeatureLevel::STANDBY_SETS {
             self.record(group, ReconciliationStep::LostDomains(domains))
                 .await?;
@@ -141,7 +146,7 @@ impl Membership {
             .get(&group)
             .into_iter()
             .flat_map(topology::Group::members);
-        let nodes = Vec::from_iter(members.map(|(_, node)| node).filter(is_there));
+        let nodes: Vec<_> = members.map(|(_, node)| node).filter(is_there).collect();
         self.replicas.read_barrier(group).await?;
         let absent = &self.replicas.gather(group, &nodes).await?;
         if !absent.is_empty() {
@@ -160,7 +165,10 @@ impl Membership {
                     .node
                     .incomplete_mail(group, account, since, |blob| absent.contains(blob))
                     .await?;
-                Ok(Vec::from_iter(discard.map(AccountCommand::Numbering)))
+                Ok(discard
+                    .map(AccountCommand::Numbering)
+                    .into_iter()
+                    .collect::<Vec<_>>())
             };
             self.node.change_accounts(group, commands).await?;
         }

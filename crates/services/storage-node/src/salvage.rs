@@ -64,7 +64,13 @@ impl Node {
             mail: Some(queued.mail.clone()),
             number: queued.number.0,
             created: queued.created,
-            destination: Vec::from_iter(queued.mail.recipients.into_iter().map(|to| to.address)).join(", "),
+            destination: queued
+                .mail
+                .recipients
+                .into_iter()
+                .map(|to| to.address)
+                .collect::<Vec<_>>()
+                .join(", "),
             head: queued.mail.head,
             content: queued.mail.content,
         });

@@ -52,7 +52,7 @@ impl Node {
             .try_collect()
             .await?;
         replicas
-            .record_discards(&Vec::from_iter(incomplete.into_iter().flatten()))
+            .record_discards(&incomplete.into_iter().flatten().collect::<Vec<_>>())
             .await?;
         replicas.finish_takeover().await?;
         tracing::warn!(
@@ -158,7 +158,7 @@ impl Node {
         }
         if !blobs.is_empty() {
             tracing::warn!(%account, bodies = blobs.len(), "discarding the newest messages, whose bodies have not arrived from the other site");
-            let missing = BTreeSet::from_iter(blobs.iter().copied());
+            let missing: BTreeSet<_> = blobs.iter().copied().collect();
             let queue = self.store.read_messages(account, u64::MAX, move |rows| {
                 Ok(read::incomplete_outgoing(rows, saved_since, &missing)?)
             });
@@ -171,7 +171,7 @@ impl Node {
 
     /// Puts the bodies of a pack on this node, so that the pack can be retired. Mostly they have not left it yet.
     async fn take_back(&self, owner: (GroupId, AccountId), pack: &PackContents) -> Result<(), StoreError> {
-        let names = BTreeSet::from_iter(pack.bodies.iter().map(|body| body.name));
+        let names: BTreeSet<_> = pack.bodies.iter().map(|body| body.name).collect();
         let bodies = self.store.read_messages(owner.1, u64::MAX, move |rows| {
             let mut bodies = BTreeSet::new();
             read::live_blobs(rows, &mut |blob| {

@@ -59,7 +59,7 @@ impl Job for TargetCheck {
             drop(self.check(std::mem::take(&mut batch)).await);
         }
         sleep_until(due).await;
-        let unsettled = Vec::from_iter(std::mem::take(&mut self.unsettled));
+        let unsettled: Vec<_> = std::mem::take(&mut self.unsettled).into_iter().collect();
         self.check(unsettled).await.into_round(Duration::ZERO)
     }
 }

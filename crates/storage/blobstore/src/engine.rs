@@ -107,7 +107,10 @@ impl Engine {
         let outcomes = {
             let index = self.index.read();
             let mut admission = Admission::new(&index);
-            Vec::from_iter(changes.iter().map(|change| batch.add(admission.admit(change))))
+            changes
+                .iter()
+                .map(|change| batch.add(admission.admit(change)))
+                .collect::<Vec<_>>()
         };
         self.write(&batch, mode)?;
         self.active.index.append(&batch.records);

@@ -70,7 +70,7 @@ pub fn check(data: &Path, tolerated: &[MissingPart]) -> Result<(), Failure> {
     let parts = missing_parts(data)
         .into_iter()
         .filter(|part| !tolerated.contains(part));
-    let missing = Vec::from_iter(parts.map(|part| part.to_string()));
+    let missing: Vec<_> = parts.map(|part| part.to_string()).collect();
     if missing.is_empty() {
         return Ok(());
     }

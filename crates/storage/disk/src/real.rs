@@ -213,12 +213,11 @@ impl DiskFile for RealFile {
 }
 
 fn write_vectored_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
-    let mut slices = Vec::from_iter(
-        parts
-            .iter()
-            .filter(|part| !part.is_empty())
-            .map(|part| IoSlice::new(part)),
-    );
+    let mut slices: Vec<_> = parts
+        .iter()
+        .filter(|part| !part.is_empty())
+        .map(|part| IoSlice::new(part))
+        .collect();
     let mut rest = &mut slices[..];
     while !rest.is_empty() {
         let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(file, rest, offset))?;

@@ -112,6 +112,6 @@ async fn groups(Shared(sources): Shared<Sources>) -> Response {
             "has_room": has_free_space,
         })
     });
-    let body = serde_json::Value::from_iter(groups);
+    let body: serde_json::Value = groups.into_iter().collect();
     ([(CONTENT_TYPE, "application/json")], format!("{body}\n")).into_response()
 }

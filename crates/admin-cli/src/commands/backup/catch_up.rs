@@ -181,7 +181,10 @@ impl Summary {
             return Ok(());
         }
         let subject = step.address.as_ref().map_or("cluster", Address::as_str);
-        let stored = Vec::from_iter((step.messages > 0).then(|| counted(step.messages, "message")));
+        let stored: Vec<_> = (step.messages > 0)
+            .then(|| counted(step.messages, "message"))
+            .into_iter()
+            .collect();
         let lists = [
             ("", &step.changes),
             ("", &stored),

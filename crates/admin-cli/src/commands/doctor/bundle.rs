@@ -46,7 +46,7 @@ pub(super) fn write(cluster: &Diagnosis, output: impl Write) -> io::Result<()> {
         archive.append_data(&mut header, format!("facteur-bundle/{name}"), content.as_bytes())
     };
     add("README.txt", README)?;
-    let processes = Value::from_iter(cluster.processes.iter().map(process));
+    let processes: Value = cluster.processes.iter().map(process).collect();
     for (name, value) in [
         ("verdict", verdict(cluster)),
         ("topology", topology(cluster)),
@@ -72,8 +72,8 @@ fn verdict(cluster: &Diagnosis) -> Value {
         problems.map(|problem| json!({ "check": problem.check.as_str(), "problem": problem.public_text }));
     json!({
         "verdict": cluster.verdict(),
-        "checks": Value::from_iter(checks),
-        "problems": Value::from_iter(problems),
+        "checks": checks.into_iter().collect::<Value>(),
+        "problems": problems.into_iter().collect::<Value>(),
         "unchecked": cluster.unchecked,
     })
 }
@@ -105,7 +105,7 @@ fn topology(cluster: &Diagnosis) -> Value {
             "version": node.version,
             "reachable": state.is_reachable(*id),
             "spare_bytes": report.and_then(|report| report.spare_bytes),
-            "replicas": Value::from_iter(replicas),
+            "replicas": replicas.into_iter().collect::<Value>(),
         })
     });
     let groups = topology.groups.iter().map(|(id, group)| {
@@ -116,7 +116,7 @@ fn topology(cluster: &Diagnosis) -> Value {
         json!({
             "group": id.0,
             "slots": topology.slots.count(*id),
-            "replicas": Value::from_iter(replicas),
+            "replicas": replicas.into_iter().collect::<Value>(),
             "change": group.change.map(|change| change.reason.as_str()),
         })
     });
@@ -125,8 +125,8 @@ fn topology(cluster: &Diagnosis) -> Value {
         "feature_level": topology.feature_level.0,
         "voters": topology.voters,
         "slot_moves": topology.moves.len(),
-        "nodes": Value::from_iter(nodes),
-        "groups": Value::from_iter(groups),
+        "nodes": nodes.into_iter().collect::<Value>(),
+        "groups": groups.into_iter().collect::<Value>(),
     })
 }
 

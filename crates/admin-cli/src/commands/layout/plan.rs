@@ -109,14 +109,19 @@ pub(super) fn show(
     }
     show_nodes(snapshot, rebalance_plan, console)?;
     let layout = &snapshot.topology.layout;
-    if let Some(groups) = format_groups(&Vec::from_iter(layout.pinned.iter().copied())) {
+    if let Some(groups) = format_groups(&layout.pinned.iter().copied().collect::<Vec<_>>()) {
         writeln!(
             console.output,
             "\nPinned against balancing (group unpin): {groups}."
         )?;
     }
     if !layout.stuck.is_empty() {
-        let slots = Vec::from_iter(layout.stuck.iter().map(|slot| slot.0.to_string())).join(", ");
+        let slots = layout
+            .stuck
+            .iter()
+            .map(|slot| slot.0.to_string())
+            .collect::<Vec<_>>()
+            .join(", ");
         writeln!(
             console.output,
             "\nSlots that failed to move, and that splits leave alone: {slots}."

@@ -47,7 +47,14 @@ pub(super) fn show(
     let behind = standby_site.zip(format_groups(&at_risk));
     let behind = behind.map(|(site, groups)| format!("site {site} is not filled, or is behind, in {groups}"));
     let exit = Exit::TemporaryFailure;
-    let lost = Vec::from_iter(snapshot.topology.sites.reconciliation.lost.iter().copied());
+    let lost: Vec<_> = snapshot
+        .topology
+        .sites
+        .reconciliation
+        .lost
+        .iter()
+        .copied()
+        .collect();
     let lost = format_groups(&lost).map(|groups| format!("the restore of {groups} has not finished"));
     lost.or(switching)
         .or(behind)
@@ -127,11 +134,10 @@ fn write_groups(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     // A group has no standbys during its swap, although both sites have its mail.
-    let at_risk = Vec::from_iter(
-        at_risk
-            .iter()
-            .filter(|id| !snapshot.group(**id).is_ok_and(topology::Group::is_swapping)),
-    );
+    let at_risk: Vec<_> = at_risk
+        .iter()
+        .filter(|id| !snapshot.group(**id).is_ok_and(topology::Group::is_swapping))
+        .collect();
     if at_risk.is_empty() {
         return Ok(());
     }
@@ -169,7 +175,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
             "missing_blobs": snapshot.bodies_in_transit(*id),
         })
     };
-    let numbers = |groups: Vec<GroupId>| Vec::from_iter(groups.into_iter().map(|group| group.0));
+    let numbers = |groups: Vec<GroupId>| groups.into_iter().map(|group| group.0).collect::<Vec<_>>();
     let has_standbys = topology.sites.standby.is_some();
     let is_unfilled = |standby: Standby| has_standbys && standby.recovery_point().is_none();
     json!({
@@ -178,13 +184,13 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
         "standbys_per_group": has_standbys.then_some(topology.sites.standbys),
         "salvage_since": topology.sites.salvage_since.map(time),
         "lost_groups": numbers(topology.sites.reconciliation.lost.iter().copied().collect()),
-        "sites": Vec::from_iter(topology.site_names().into_iter().map(site)),
+        "sites": topology.site_names().into_iter().map(site).collect::<Vec<_>>(),
         "recovery_point": snapshot.recovery_point().map(|point| time(point.time)),
         "recovery_point_age_seconds": snapshot.recovery_point().map(|point| point.age().as_secs_f64()),
         "missing_blobs": bodies_in_transit(snapshot),
         "unfilled_groups": numbers(snapshot.groups_with_standby(is_unfilled)),
         "switching_groups": numbers(topology.switching_groups()),
-        "groups": Vec::from_iter(topology.groups.keys().filter(|_| has_standbys).map(group)),
+        "groups": topology.groups.keys().filter(|_| has_standbys).map(group).collect::<Vec<_>>(),
     })
 }
 

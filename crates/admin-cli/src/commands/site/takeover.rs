@@ -210,7 +210,7 @@ async fn ask_backup(
     } else {
         "Run `facteur backup catch-up` once all groups are restored"
     };
-    let ahead = format_groups(&Vec::from_iter(ahead.map(|(group, _)| *group)));
+    let ahead = format_groups(&ahead.map(|(group, _)| *group).collect::<Vec<_>>());
     Ok(ahead
         .map(|groups| format!("\nThe backup is ahead of the standbys in {groups}. {remedy}."))
         .unwrap_or_default())
@@ -281,7 +281,10 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
         .nodes
         .iter()
         .filter(|(id, node)| !plan.nodes.contains(id) && node.state != NodeState::Lost);
-    let removed = Vec::from_iter(removed.map(|(_, node)| node.name.as_str())).join(", ");
+    let removed = removed
+        .map(|(_, node)| node.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     let loss = match plan.recovery_point {
         Some(point) => format!("Changes since {} may be lost", time(point)),
         None => "The last changes may be lost; how many is unknown, because some group has no recovery point"
@@ -293,7 +296,7 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
          Every session ends, and every mailbox gets a new UIDVALIDITY, so clients download their mail again.\n\
          If the other site may still run, first cut off its clients and MTAs."
     );
-    if let Some(groups) = format_groups(&Vec::from_iter(plan.kept.keys().copied())) {
+    if let Some(groups) = format_groups(&plan.kept.keys().copied().collect::<Vec<_>>()) {
         text +=
             &format!("\nThe voters of {groups} are in this site, so those mailboxes keep their UIDVALIDITY.");
     }
@@ -304,7 +307,11 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
         );
     }
     let tokens = topology.taken_over(plan, topology.takeover).api_tokens;
-    let tokens = Vec::from_iter(tokens.values().map(|token| token.name.as_str())).join(", ");
+    let tokens = tokens
+        .values()
+        .map(|token| token.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     if !tokens.is_empty() {
         text += &format!(
             "\nThese API tokens will be valid, even if they have been revoked since; leave one out with --revoke-token: {tokens}."
@@ -324,9 +331,15 @@ async fn await_service(
     loop {
         match ClusterSnapshot::take(service).await {
             Ok(now) if has_taken_over(&now, site) => {
-                let waiting = Vec::from_iter(now.topology.groups.keys().copied().filter(|id| {
-                    now.leader(*id).is_none() || now.topology.sites.reconciliation.unchecked.contains(id)
-                }));
+                let waiting: Vec<_> = now
+                    .topology
+                    .groups
+                    .keys()
+                    .copied()
+                    .filter(|id| {
+                        now.leader(*id).is_none() || now.topology.sites.reconciliation.unchecked.contains(id)
+                    })
+                    .collect();
                 let Some(groups) = format_groups(&waiting) else {
                     return Ok(now);
                 };

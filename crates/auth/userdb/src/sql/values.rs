@@ -47,7 +47,7 @@ pub(super) fn of_postgres(row: &PgRow, column: usize) -> Value {
             PgTypeKind::Enum(_) => Some(text(bytes)),
             PgTypeKind::Array(_) => {
                 let items: Vec<Option<String>> = row.try_get(column).ok()?;
-                Some(Vec::from_iter(items.into_iter().flatten()).join(","))
+                Some(items.into_iter().flatten().collect::<Vec<_>>().join(","))
             }
             _ => row.try_get(column).ok(),
         },

@@ -27,7 +27,7 @@ pub(super) struct Missing(Vec<String>);
 /// Fails if the node cannot do without it.
 pub(super) fn find(data: &DataDir, settings: &Settings) -> Result<Missing, Failure> {
     let parts = missing_parts(data.path());
-    let mut lines = Vec::from_iter(parts.iter().map(ToString::to_string));
+    let mut lines: Vec<_> = parts.iter().map(ToString::to_string).collect();
     match open_blobs(Arc::new(OverlayDisk::new(data.disk())), settings, false) {
         Err(error @ blobstore::Error::MissingSegments(_)) => lines.push(format!("blobs: {error}")),
         opened => drop(opened.or_exit(Exit::Io, "blobs")?),

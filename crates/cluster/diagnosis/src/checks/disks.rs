@@ -28,7 +28,7 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let take = if stuck.len() == 1 { "takes" } else { "take" };
     let refusing = format_groups(&stuck)
         .map(|which| format!("{which} {take} no new mail: too many of their nodes are out of disk space"));
-    let full = Vec::from_iter(state.topology.nodes.keys().filter(is_full).copied());
+    let full: Vec<_> = state.topology.nodes.keys().filter(is_full).copied().collect();
     let refusing = refusing.map(|text| Problem::new(Check::Disks, &text, relief_of(state, &full)));
     let without_space = refusing.into_iter().chain(full.iter().map(|node| {
         let directory = cluster

@@ -14,7 +14,11 @@ pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
         .processes
         .iter()
         .flat_map(|process| &process.leftover_domains);
-    let names = Vec::from_iter(BTreeSet::from_iter(reported.map(String::as_str)));
+    let names: Vec<_> = reported
+        .map(String::as_str)
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
     let Some(first) = names.first() else {
         return Vec::new();
     };
@@ -36,7 +40,11 @@ pub(super) fn orphaned_targets(cluster: &Diagnosis) -> Vec<Problem> {
         .processes
         .iter()
         .flat_map(|process| &process.orphaned_targets);
-    let names = Vec::from_iter(BTreeSet::from_iter(reported.map(String::as_str)));
+    let names: Vec<_> = reported
+        .map(String::as_str)
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
     if names.is_empty() {
         return Vec::new();
     }

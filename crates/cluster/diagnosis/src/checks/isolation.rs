@@ -22,7 +22,7 @@ pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
 
 pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
     let topology = &cluster.state.topology;
-    let names = Vec::from_iter(foreign(cluster));
+    let names: Vec<_> = foreign(cluster).into_iter().collect();
     if names.is_empty() {
         return Vec::new();
     }
@@ -63,12 +63,15 @@ pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> 
 }
 
 pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
-    Vec::from_iter(locked_out(cluster).map(|(report, cause)| {
-        let name = &report.name;
-        let fix = reissue_rejected(&Process::from(report));
-        let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
-        Problem::new(Check::Nodes, &text, fix)
-    }))
+    locked_out(cluster)
+        .map(|(report, cause)| {
+            let name = &report.name;
+            let fix = reissue_rejected(&Process::from(report));
+            let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
+            Problem::new(Check::Nodes, &text, fix)
+        })
+        .into_iter()
+        .collect()
 }
 
 /// Returns the nodes of the primary site that respond and those that do not, if the former are no majority. The others may then serve
@@ -76,7 +79,11 @@ pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
 pub(crate) fn partition(cluster: &Diagnosis) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
     let state = &cluster.state;
     let foreign = foreign(cluster);
-    let absences = Vec::from_iter(cluster.processes.iter().flat_map(|process| &process.absences));
+    let absences: Vec<_> = cluster
+        .processes
+        .iter()
+        .flat_map(|process| &process.absences)
+        .collect();
     let responds = |node: &NodeId| {
         let name = state.name(*node);
         state.is_reachable(*node)
@@ -100,12 +107,12 @@ pub(crate) fn partition(cluster: &Diagnosis) -> Option<(Vec<NodeId>, Vec<NodeId>
 
 pub(super) fn minority(cluster: &Diagnosis) -> Vec<Problem> {
     let found = partition(cluster).and_then(|(reached, others)| {
-        let names = Vec::from_iter(reached.iter().map(|node| cluster.state.name(*node)));
+        let names: Vec<_> = reached.iter().map(|node| cluster.state.name(*node)).collect();
         let verb = if names.len() == 1 { "reaches" } else { "reach" };
         let text = format!("{} {verb} no majority of the storage nodes: ask another node", names.join(" and "));
         let advice = "This view may be wrong. If another node says that mail is served, restart nothing, and repair the network. \
             Follow the advice below only if no other node answers.";
         Some(Problem::new(Check::Nodes, &text, cluster.node_process(*others.first()?).run(advice, "doctor")))
     });
-    Vec::from_iter(found)
+    found.into_iter().collect()
 }

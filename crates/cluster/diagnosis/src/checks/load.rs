@@ -122,8 +122,9 @@ fn problem(process: &ProcessReport, waits: &WaitReport) -> Option<Problem> {
         (waits.long, "kept waiting for 5 seconds or more"),
     ];
     let outcomes = outcomes.into_iter().filter(|(count, _)| *count > 0);
-    let outcomes =
-        Vec::from_iter(outcomes.map(|(count, outcome)| format!("{} {outcome}", counted(count, "request"))));
+    let outcomes: Vec<_> = outcomes
+        .map(|(count, outcome)| format!("{} {outcome}", counted(count, "request")))
+        .collect();
     if outcomes.is_empty() {
         return None;
     }

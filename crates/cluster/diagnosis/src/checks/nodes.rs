@@ -179,7 +179,10 @@ fn recovery_advice(cluster: &Diagnosis) -> String {
         .nodes
         .keys()
         .filter(|node| state.is_reachable(**node));
-    let survivors = Vec::from_iter(survivors.map(|node| word(&state.name(*node)))).join(", ");
+    let survivors = survivors
+        .map(|node| word(&state.name(*node)))
+        .collect::<Vec<_>>()
+        .join(", ");
     let remedy = crate::remedy(&state.topology, |node| state.is_reachable(node)).advice;
     format!("Keep the data of {survivors}. Only if that of the others is permanently lost, {remedy}")
 }

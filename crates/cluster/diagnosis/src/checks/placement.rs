@@ -42,8 +42,9 @@ fn long_pause(state: &ClusterState) -> Option<Problem> {
 /// Returns what gives a split the room that it waits for.
 fn room_for_splits(state: &ClusterState) -> Fix {
     let garbage = state.garbage_in_the_way().into_iter();
-    let garbage =
-        Vec::from_iter(garbage.map(|(node, bytes)| format!("{} on {}", human(bytes), state.name(node))));
+    let garbage: Vec<_> = garbage
+        .map(|(node, bytes)| format!("{} on {}", human(bytes), state.name(node)))
+        .collect();
     let advice = if garbage.is_empty() {
         "Return cordoned and drained nodes to service. If none has the room, enlarge a volume or add a node."
             .to_owned()
@@ -242,7 +243,7 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
         );
     }
     let waiting = splits.filter(|split| split.hold == Some(Hold::NoSpace));
-    let waiting = format_groups(&Vec::from_iter(waiting.map(|split| split.from)))?;
+    let waiting = format_groups(&waiting.map(|split| split.from).collect::<Vec<_>>())?;
     let text = format!(
         "{waiting}: the split waits for room, because {}",
         state.describe_hold(Hold::NoSpace)
@@ -252,7 +253,12 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
 
 /// Returns the groups that exceed the recommended limit, or all that one node should lead. A single node moves no replicas.
 fn worth_splitting(state: &ClusterState) -> Vec<GroupId> {
-    let sizes = Vec::from_iter(state.topology.groups.keys().map(|id| (*id, state.size(*id))));
+    let sizes: Vec<_> = state
+        .topology
+        .groups
+        .keys()
+        .map(|id| (*id, state.size(*id)))
+        .collect();
     let nodes = state.topology.primary_nodes().count() as u64;
     let per_node = sizes.iter().map(|(_, size)| size).sum::<u64>() / nodes.max(1);
     let has_idle_nodes = sizes.len() as u64 <= nodes;

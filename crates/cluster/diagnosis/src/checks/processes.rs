@@ -109,7 +109,10 @@ pub(crate) fn unchecked(cluster: &Diagnosis) -> Vec<String> {
     let earlier = nodes.filter(|node| {
         node.state != NodeState::Lost && (REPORTS..FeatureLevel::BORDERS).contains(&node.feature_level_max)
     });
-    let earlier = Vec::from_iter(earlier.map(|node| node.name.as_str())).join(", ");
+    let earlier = earlier
+        .map(|node| node.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     if !earlier.is_empty() {
         unchecked.push(format!("the token issuer, rspamd, the backends and the next restart of {earlier}, until they are upgraded"));
     }

@@ -124,7 +124,7 @@ pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
         .filter(|site| !topology.sites.contains(site));
     let problems = unused.map(|site| {
         let nodes = topology.nodes_in(site).map(|node| state.name(node));
-        let text = format!("site {site} is not added, so it gets no mail: {}", Vec::from_iter(nodes).join(", "));
+        let text = format!("site {site} is not added, so it gets no mail: {}", nodes.into_iter().collect::<Vec<_>>().join(", "));
         let advice = "If the name is misspelt, correct `cluster.site` and restart those nodes. If they are not needed, decommission them.";
         let fix = match topology.sites.standby {
             Some(_) => Fix::new(advice, STATUS),
@@ -138,7 +138,7 @@ pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
 pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
     let topology = &cluster.state.topology;
     let left = &topology.sites.reconciliation;
-    let groups = |groups: &BTreeSet<GroupId>| format_groups(&Vec::from_iter(groups.iter().copied()));
+    let groups = |groups: &BTreeSet<GroupId>| format_groups(&groups.iter().copied().collect::<Vec<_>>());
     if let Some(groups) = groups(&left.lost) {
         let text =
             format!("the accounts of {groups} are closed until their restore from the backup has finished");
@@ -196,14 +196,13 @@ pub(super) fn duplicates(cluster: &Diagnosis) -> Vec<Problem> {
 #[must_use]
 pub fn describe_lost_domains(topology: &Topology) -> String {
     let unknown = "Alias domains and others without a surviving account leave no trace, so compare `facteur domain list` with your records.";
-    let names = Vec::from_iter(
-        topology
-            .sites
-            .reconciliation
-            .lost_domains
-            .iter()
-            .map(ToString::to_string),
-    );
+    let names: Vec<_> = topology
+        .sites
+        .reconciliation
+        .lost_domains
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     if names.is_empty() {
         unknown.to_owned()
     } else {
@@ -218,9 +217,15 @@ pub fn describe_lost_domains(topology: &Topology) -> String {
 #[must_use]
 pub fn describe_salvage(topology: &Topology) -> Option<String> {
     // The time to salvage from depends on the backup.
-    if let Some(groups) = format_groups(&Vec::from_iter(
-        topology.sites.reconciliation.lost.iter().copied(),
-    )) {
+    if let Some(groups) = format_groups(
+        &topology
+            .sites
+            .reconciliation
+            .lost
+            .iter()
+            .copied()
+            .collect::<Vec<_>>(),
+    ) {
         return Some(format!(
             "The accounts of {groups} are being restored from the backup; `{STATUS}` shows when that is done."
         ));

@@ -187,7 +187,7 @@ fn next_step(
         return Step::AddLearner(*replica, *node);
     }
     if let Some(change) = group.change.filter(|change| !change.abandoned) {
-        let added = Vec::from_iter(change.add.iter().chain(&group.incoming));
+        let added: Vec<_> = change.add.iter().chain(&group.incoming).collect();
         let added_on = added.iter().filter_map(|replica| group.replicas.get(replica));
         let gone = wanted.values().filter(|node| prospect(**node) == Prospect::Gone);
         let is_doomed = added_on

@@ -306,7 +306,7 @@ fn log_step(command: &Command) {
             from = new.split.from.0,
             to = new.to.0,
             slots = new.split.slots.len(),
-            nodes = ?Vec::from_iter(new.nodes.iter().map(|node| node.0)),
+            nodes = ?new.nodes.iter().map(|node| node.0).collect::<Vec<_>>(),
             "splitting a group that has grown too large"
         ),
         Command::BeginSlotMove { slots, to } => {

@@ -110,7 +110,7 @@ impl Replicas {
         let Ok(group) = self.group(id) else { return false };
         let status = group.status();
         let voters = status.voters.iter().filter_map(|voter| status.members.get(voter));
-        let suspects = Vec::from_iter(voters.copied().filter(|node| declining.contains(node)));
+        let suspects: Vec<_> = voters.copied().filter(|node| declining.contains(node)).collect();
         let blocks_quorum = |count: usize| count > 0 && count * 2 >= status.voters.len();
         if !blocks_quorum(suspects.len()) {
             return false;

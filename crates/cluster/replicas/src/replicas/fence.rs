@@ -348,7 +348,15 @@ impl Replicas {
                 .unconfirmed
                 .retain(|id, _| placement.replica_here(*id).is_some())
         });
-        let groups = Vec::from_iter(self.inner.fence.state.lock().unconfirmed.keys().copied());
+        let groups: Vec<_> = self
+            .inner
+            .fence
+            .state
+            .lock()
+            .unconfirmed
+            .keys()
+            .copied()
+            .collect();
         // A follower fails until it has caught up.
         let compared = groups
             .into_iter()

@@ -64,6 +64,6 @@ fn prefer<M: Machine>(group: &Group<M>, preferred: Option<ReplicaId>, topology: 
         .filter(|placed| placed.change.is_none() && topology.records_layout());
     let voters = settled.into_iter().flat_map(|placed| &placed.replicas);
     let others = voters.filter(|(replica, node)| Some(**replica) != preferred && topology.may_lead(**node));
-    group.set_substitutes(&Vec::from_iter(others.map(|(replica, _)| *replica)));
+    group.set_substitutes(&others.map(|(replica, _)| *replica).collect::<Vec<_>>());
     group.prefer_leader(preferred);
 }

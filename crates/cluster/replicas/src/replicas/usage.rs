@@ -250,7 +250,9 @@ impl Replicas {
 
     fn follow_bodies(&self, slot_counts: &BTreeMap<GroupId, usize>) {
         let groups = self.inner.groups.all().into_iter().map(|group| group.id());
-        let sizes = BTreeMap::from_iter(groups.map(|id| (id, self.inner.content.size_of_group(id))));
+        let sizes: BTreeMap<_, _> = groups
+            .map(|id| (id, self.inner.content.size_of_group(id)))
+            .collect();
         let mut state = self.inner.usage.lock();
         state.bodies.retain(|id, _| sizes.contains_key(id));
         state.measurements.retain(|id, _| sizes.contains_key(id));

@@ -103,7 +103,7 @@ impl StoredContent {
                 .collect();
             let stored = content.inner.store.put_all(store_group(group), &blobs, now);
             let stored = stored.map_err(|error| content.change_error(&error))?;
-            let stored = Vec::from_iter(stored.into_iter().map(|blob| BlobId(blob.0)));
+            let stored: Vec<_> = stored.into_iter().map(|blob| BlobId(blob.0)).collect();
             for (blob, summary) in stored.iter().zip(&summaries) {
                 if summary.version == SUMMARY_PENDING {
                     content.summarise_new(group, *blob, None);

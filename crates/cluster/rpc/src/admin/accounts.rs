@@ -160,7 +160,7 @@ impl Wire<proto::Account> for AccountInfo {
             secret_version: account.credentials_version,
             modseq: account.modseq.0,
             uid_validity: account.uid_validity.get(),
-            aliases: Vec::from_iter(self.aliases).into_wire(),
+            aliases: self.aliases.into_iter().collect::<Vec<_>>().into_wire(),
             home: account.backend.into_wire(),
             restoration: account.restoration.into_wire(),
             login_rules: OrDefault::encode(self.login_rules),

@@ -31,7 +31,10 @@ pub(super) fn add_trace_context(headers: &mut MetadataMap) {
 
 /// Returns the current span's trace context, for a multiplexed call.
 pub(crate) fn current_trace_context() -> HashMap<String, String> {
-    HashMap::from_iter(traceparent().map(|text| (TRACEPARENT.to_owned(), text)))
+    traceparent()
+        .map(|text| (TRACEPARENT.to_owned(), text))
+        .into_iter()
+        .collect()
 }
 
 /// Returns the span of an incoming call, as a child of the caller's span.

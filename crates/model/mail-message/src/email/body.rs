@@ -98,7 +98,11 @@ impl BodyPart {
         let value = |at: usize| values.get(at).copied().unwrap_or_default();
         let disposition = list(value(extension));
         let languages = value(extension + 1);
-        let languages = Vec::from_iter(list(languages).into_iter().chain([languages]).filter_map(text));
+        let languages: Vec<_> = list(languages)
+            .into_iter()
+            .chain([languages])
+            .filter_map(text)
+            .collect();
         let file_name = disposition
             .get(1)
             .and_then(|parameters| parameter(parameters, "filename"));

@@ -88,7 +88,7 @@ impl HeaderField<'_> {
 
     /// Returns the message identifiers without their brackets; `None` if there is none.
     pub fn as_message_ids(&self) -> Option<Vec<String>> {
-        let ids = Vec::from_iter(message_ids(self.0.body).map(|id| decode(b"", &id)));
+        let ids: Vec<_> = message_ids(self.0.body).map(|id| decode(b"", &id)).collect();
         (!ids.is_empty()).then_some(ids)
     }
 

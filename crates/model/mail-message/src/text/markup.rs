@@ -29,8 +29,8 @@ pub fn html_to_plain(html: &str) -> String {
     let mut filter = MarkupFilter::new(Scope::Layout);
     filter.push(html, &mut text);
     filter.finish(&mut text);
-    let collapse = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
-    let mut lines = Vec::from_iter(text.split(LINE_SEPARATOR).map(collapse));
+    let collapse = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut lines: Vec<_> = text.split(LINE_SEPARATOR).map(collapse).collect();
     lines.dedup_by(|line, previous| line.is_empty() && previous.is_empty());
     lines.join("\n").trim().to_owned()
 }

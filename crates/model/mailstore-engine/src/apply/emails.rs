@@ -50,7 +50,7 @@ pub(super) fn run(
     let mut steps = Steps::begin(work, command, policy.as_ref());
     if let Some(mail) = &command.outgoing {
         // The edits are those of the Email that is sent. Of two calls that send and destroy it, only the first finds it.
-        let sent = Vec::from_iter(command.edits.existing());
+        let sent: Vec<_> = command.edits.existing().collect();
         let found = locate::copies(steps.rows(), command, sent.iter())?;
         if !sent.iter().all(|id| found.contains_key(id)) {
             return Err(Rejection::NoSuchMessage.into());
@@ -121,7 +121,7 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     let of_drafts = mailboxes
         .iter()
         .filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
-    let of_drafts = Vec::from_iter(of_drafts.map(|mailbox| mailbox.id));
+    let of_drafts: Vec<_> = of_drafts.map(|mailbox| mailbox.id).collect();
     let plans = destroy.iter().map(|id| {
         let plan = match found.get(id) {
             None => Err(Rejection::NoSuchMessage),
@@ -140,7 +140,11 @@ fn replace<'a>(
     old: &BTreeMap<EmailId, Vec<EmailCopy>>,
     new: impl Iterator<Item = &'a NewEmail>,
 ) -> Result<(), Abort> {
-    steps.follow(&Vec::from_iter(old.values().map(|copies| plan::destroy(copies))))?;
+    steps.follow(
+        &old.values()
+            .map(|copies| plan::destroy(copies))
+            .collect::<Vec<_>>(),
+    )?;
     for email in new {
         steps.attempt(|steps| create(steps, email))??;
     }
@@ -189,7 +193,7 @@ fn create(steps: &mut Steps<'_>, new: &NewEmail) -> Result<(), Abort> {
     });
     let mut filing = Patch::default();
     filing.mailboxes.added.clone_from(&new.mailboxes);
-    steps.follow([&plan::update(&Vec::from_iter(copies), &filing)?])
+    steps.follow([&plan::update(&copies.into_iter().collect::<Vec<_>>(), &filing)?])
 }
 
 /// Follows the plans of several Emails, and notes the refusals.

@@ -65,7 +65,9 @@ pub(super) fn record(
     stored.rings.resize(Ring::ALL.len(), HistoryRing::default());
     let horizon = horizon(work, policy, retention);
     for (ring, bounds) in Ring::ALL.into_iter().zip(&mut stored.rings) {
-        let new = Vec::from_iter(items.extract_if(.., |item| item.kind().ring() == Some(ring)));
+        let new: Vec<_> = items
+            .extract_if(.., |item| item.kind().ring() == Some(ring))
+            .collect();
         prune(work, ring, bounds, horizon, new.len() as u64)?;
         let may_merge = new.len() == 1;
         for mut item in new {

@@ -94,7 +94,7 @@ pub(super) fn undo(work: &mut Workspace<'_>, id: &str) -> Result<Reply, Abort> {
 /// Forgets the old removals that have no messages left besides the `expired` ones.
 pub(super) fn forget(work: &mut Workspace<'_>, before: Timestamp, expired: &UidSet) -> Result<(), Abort> {
     for (key, removal) in read::all_removals(work.stored())? {
-        let uids = UidSet::from_iter(removal.uids.iter().chain(removal.withheld.iter()));
+        let uids: UidSet = removal.uids.iter().chain(removal.withheld.iter()).collect();
         if removal.time < before && retained(work, &uids.difference(expired))?.is_empty() {
             work.delete(key);
         }

@@ -126,11 +126,14 @@ fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let until = now.after(REQUEUED_RETENTION);
     tracking::record(
         work,
-        &Vec::from_iter(keys.into_iter().map(|key| TrackingRecord {
-            key,
-            until,
-            was_known: false,
-        })),
+        &keys
+            .into_iter()
+            .map(|key| TrackingRecord {
+                key,
+                until,
+                was_known: false,
+            })
+            .collect::<Vec<_>>(),
     )?;
     work.entry_limits = Some(QuotaLimits::default());
     work.drops_keywords = true;

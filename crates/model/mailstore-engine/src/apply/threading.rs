@@ -27,7 +27,11 @@ pub(super) fn join(
     command: &Command,
     lineages: &[Lineage],
 ) -> Result<(), TableError> {
-    let arrivals = BTreeSet::from_iter(command.arrivals().into_iter().map(|message| message.email_id));
+    let arrivals: BTreeSet<_> = command
+        .arrivals()
+        .into_iter()
+        .map(|message| message.email_id)
+        .collect();
     let mut links = Links::default();
     for lineage in lineages
         .iter()

@@ -50,7 +50,7 @@ impl AddressIndex {
         limit: usize,
     ) -> Result<Vec<NamedAccount>, TableError> {
         let mut found = Vec::new();
-        let mut unvisited = Vec::from_iter((self.entries > 0).then_some(self.root));
+        let mut unvisited: Vec<_> = (self.entries > 0).then_some(self.root).into_iter().collect();
         while found.len() < limit
             && let Some(number) = unvisited.pop()
         {

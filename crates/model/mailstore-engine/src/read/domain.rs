@@ -110,7 +110,7 @@ pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadEr
     let addresses = aliases(rows)?
         .into_iter()
         .chain(profile.unsettled_address.clone());
-    let mut named = BTreeSet::from_iter(addresses.filter_map(|address| DomainName::of(&address)));
+    let mut named: BTreeSet<_> = addresses.filter_map(|address| DomainName::of(&address)).collect();
     let account = profile.account(&counters);
     for (_, grant) in all_grants(rows)? {
         if let Grantee::Domain(name) = grant.to

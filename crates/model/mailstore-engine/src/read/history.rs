@@ -93,12 +93,11 @@ pub fn history(
     let tallies = tallies(rows, &counted.items, retained.start, TallyEviction::Strangers)?;
     // A cursor sorts by time, and then by the key of a row or the hash of a tally.
     let cursor = |item: &HistoryItem, rank: u64| format!("{:016x}{rank:016x}", item.until);
-    let mut all = Vec::from_iter(
-        tallies
-            .items
-            .into_iter()
-            .map(|item| (cursor(&item, xxh3_64(&row::write(&item)) >> 16), item)),
-    );
+    let mut all: Vec<_> = tallies
+        .items
+        .into_iter()
+        .map(|item| (cursor(&item, xxh3_64(&row::write(&item)) >> 16), item))
+        .collect();
     scan(rows, &key::all_history_items(), &mut |key, bytes| {
         let item: HistoryItem = row::read(bytes)?;
         let number = key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));

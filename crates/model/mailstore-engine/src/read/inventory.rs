@@ -60,7 +60,9 @@ pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
     }
     items.sort_by_key(|item| item.kind);
     let kinds = items.chunk_by(|one, other| one.kind == other.kind);
-    let listed = Vec::from_iter(kinds.flat_map(|of_kind| of_kind.iter().take(LISTED_MAX).cloned()));
+    let listed: Vec<_> = kinds
+        .flat_map(|of_kind| of_kind.iter().take(LISTED_MAX).cloned())
+        .collect();
     Ok(Inventory {
         omitted: (items.len() - listed.len()) as u64,
         items: listed,
@@ -76,11 +78,14 @@ pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
 }
 
 fn of_account(rows: &dyn ReadRows) -> Result<Vec<Item>, ReadError> {
-    let mut items = Vec::from_iter(app_passwords(rows)?.into_iter().map(|password| Item {
-        name: password.name.as_str().to_owned(),
-        detail: Vec::from_iter(password.protocols.names()).join(", "),
-        ..Kind::AppPassword.into()
-    }));
+    let mut items: Vec<_> = app_passwords(rows)?
+        .into_iter()
+        .map(|password| Item {
+            name: password.name.as_str().to_owned(),
+            detail: password.protocols.names().collect::<Vec<_>>().join(", "),
+            ..Kind::AppPassword.into()
+        })
+        .collect();
     let settings = forwarding(rows)?;
     if !settings.forward.targets.is_empty() {
         let detail = if settings.forward.keeps_copy {
@@ -112,11 +117,10 @@ fn of_account(rows: &dyn ReadRows) -> Result<Vec<Item>, ReadError> {
 }
 
 fn of_mailboxes(rows: &dyn ReadRows) -> Result<Vec<Item>, ReadError> {
-    let names = BTreeMap::from_iter(
-        mailboxes(rows)?
-            .into_iter()
-            .map(|mailbox| (mailbox.id, mailbox.name)),
-    );
+    let names: BTreeMap<_, _> = mailboxes(rows)?
+        .into_iter()
+        .map(|mailbox| (mailbox.id, mailbox.name))
+        .collect();
     let name_of = |id: MailboxId| names.get(&id).map(ToString::to_string).unwrap_or_default();
     let mut items = Vec::new();
     for (key, value) in passing_annotations(rows)?
@@ -160,16 +164,18 @@ fn other_scripts(rows: &dyn ReadRows, listed: &[Item]) -> Result<Vec<Item>, Read
     let listed = listed
         .iter()
         .filter(|item| matches!(item.kind(), Kind::ActiveScript | Kind::ImapsieveScript));
-    let listed = BTreeSet::from_iter(listed.map(|item| item.name.as_str()));
+    let listed: BTreeSet<_> = listed.map(|item| item.name.as_str()).collect();
     let all = scripts(rows)?;
     let others = all
         .sizes
         .keys()
         .filter(|name| !all.withheld.contains(name) && !listed.contains(name.as_str()));
-    Ok(Vec::from_iter(others.map(|name| Item {
-        name: name.to_string(),
-        ..Kind::OtherScript.into()
-    })))
+    Ok(others
+        .map(|name| Item {
+            name: name.to_string(),
+            ..Kind::OtherScript.into()
+        })
+        .collect::<Vec<_>>())
 }
 
 /// Returns the annotations that select IMAPSIEVE scripts or hold identities.
@@ -199,5 +205,5 @@ fn queued_recipients(rows: &dyn ReadRows) -> Result<Vec<String>, ReadError> {
         );
         Ok(recipients.len() < LISTED_MAX)
     })?;
-    Ok(Vec::from_iter(recipients))
+    Ok(recipients.into_iter().collect::<Vec<_>>())
 }

@@ -195,11 +195,11 @@ pub fn lost(
 ) -> Result<UidSet, ReadError> {
     let content = |record: &MessageRecord| (record.email_id, record.size);
     let hidden = messages(rows, MailboxId::DELETED, &hidden_uids(rows)?, usize::MAX)?;
-    let hidden = BTreeSet::from_iter(hidden.iter().map(content));
+    let hidden: BTreeSet<_> = hidden.iter().map(content).collect();
     let mut records = messages(rows, MailboxId::DELETED, &found.messages, usize::MAX)?;
     records.retain(|record| !hidden.contains(&content(record)));
     let wanted: UidSet = records.iter().map(|record| record.uid).collect();
-    let returning = BTreeSet::from_iter(found.mailboxes.iter().map(|mailbox| mailbox.id));
+    let returning: BTreeSet<_> = found.mailboxes.iter().map(|mailbox| mailbox.id).collect();
     let mut lost = BTreeSet::new();
     for row in deleted_mailbox_rows(rows)?
         .iter()

@@ -37,12 +37,11 @@ pub fn deleted(
     let source_mailboxes = source_mailboxes(rows, &messages, &deleted)?;
     deleted.retain(|row| row.restored.is_none() && since <= row.deleted && row.deleted < before);
     if let Some(name) = name {
-        let times = Vec::from_iter(
-            deleted
-                .iter()
-                .filter(|row| row.name == *name)
-                .map(|row| row.deleted),
-        );
+        let times: Vec<_> = deleted
+            .iter()
+            .filter(|row| row.name == *name)
+            .map(|row| row.deleted)
+            .collect();
         let is_only_parent = times.is_empty() && holder(rows, name)?.is_none();
         let went_along = |deleted: Timestamp| {
             is_only_parent

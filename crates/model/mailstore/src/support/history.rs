@@ -45,7 +45,7 @@ impl HistoryKind {
         all().find(|kind| kind.label() == wanted).ok_or_else(|| {
             format!(
                 "expected one of {}",
-                Vec::from_iter(all().map(Self::label)).join(", ")
+                all().map(Self::label).collect::<Vec<_>>().join(", ")
             )
         })
     }

@@ -9,11 +9,10 @@ use crate::error::Diagnostic;
 /// Blocks and tests may nest at most `nesting_max` deep.
 pub(crate) fn parse(source: &[u8], nesting_max: usize) -> Result<Vec<Node>, Diagnostic> {
     let line_end = super::line_end(source);
-    let source = Vec::from_iter(
-        source
-            .iter()
-            .map(|&byte| if byte == line_end { b'\n' } else { byte }),
-    );
+    let source: Vec<_> = source
+        .iter()
+        .map(|&byte| if byte == line_end { b'\n' } else { byte })
+        .collect();
     let mut lexer = Lexer::new(&source);
     let token = lexer.next()?;
     let mut parser = Parser {

@@ -26,11 +26,10 @@ impl Planner<'_> {
             return;
         }
         let topology = self.topology;
-        let mut sources = Vec::from_iter(
-            topology
-                .primary_nodes()
-                .filter(|node| !self.is_lost_or_unreachable(*node)),
-        );
+        let mut sources: Vec<_> = topology
+            .primary_nodes()
+            .filter(|node| !self.is_lost_or_unreachable(*node))
+            .collect();
         let mut targets = sources.clone();
         targets.retain(|node| self.state(*node) == NodeState::Active);
         sources.retain(|node| purpose == Purpose::Balance || shares.is_filling(*node));
@@ -73,7 +72,12 @@ impl Planner<'_> {
             Some((rank, *id, group, replica, useful))
         });
         let (_, id, group, replica, useful) = moves.min_by_key(|(rank, ..)| *rank)?;
-        let staying = Vec::from_iter(group.replicas.values().copied().filter(|node| *node != from));
+        let staying: Vec<_> = group
+            .replicas
+            .values()
+            .copied()
+            .filter(|node| *node != from)
+            .collect();
         Some(PlannedChange {
             group: id,
             add_on: Some(self.topology.emptiest(&useful, &staying)?),

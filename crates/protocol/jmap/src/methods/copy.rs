@@ -59,7 +59,7 @@ pub(super) async fn emails(call: &mut Call<'_>, arguments: Arguments) -> MethodR
         .create
         .iter()
         .filter_map(|(name, record)| Some((name.clone(), original(record)?)));
-    let originals = BTreeMap::from_iter(originals);
+    let originals: BTreeMap<_, _> = originals.into_iter().collect();
     let found = source.snapshot(mailstore::emails::Selection {
         emails: originals.values().copied().collect(),
         ..Default::default()
@@ -71,19 +71,19 @@ pub(super) async fn emails(call: &mut Call<'_>, arguments: Arguments) -> MethodR
     {
         return Err(MethodError::bare("stateMismatch"));
     }
-    let found = BTreeMap::from_iter(found.emails.iter().map(|email| (email.id, email)));
+    let found: BTreeMap<_, _> = found.emails.iter().map(|email| (email.id, email)).collect();
     let records = request.create.into_iter().map(|(name, record)| {
         let email = originals.get(&name).and_then(|id| found.get(id)).copied();
         (name, record, email)
     });
-    let records = Vec::from_iter(records);
+    let records: Vec<_> = records.into_iter().collect();
     let mut response = Box::pin(email::copy(call, source, request.if_in_state, records)).await?;
     response["fromAccountId"] = source.account_id().into();
     if request.on_success_destroy_original {
         let copied = originals
             .iter()
             .filter(|(name, _)| response["created"].get(name).is_some());
-        let destroy = BTreeSet::from_iter(copied.map(|(_, id)| ids::email(*id)));
+        let destroy: BTreeSet<_> = copied.map(|(_, id)| ids::email(*id)).collect();
         let arguments = json!({ "accountId": source.account_id(), "ifInState": request.destroy_from_if_in_state, "destroy": destroy });
         let target = std::mem::replace(&mut call.user, source);
         let has_changed = std::mem::take(&mut call.may_have_changed);

@@ -112,11 +112,15 @@ impl Identities {
             };
             object(&id, &identity)
         });
-        let mut all = Vec::from_iter(own);
+        let mut all: Vec<_> = own.into_iter().collect();
         let added = stored
             .iter()
             .filter(|(id, identity)| identity.may_delete && all.iter().all(|own| id_of(own) != *id));
-        all.extend(Vec::from_iter(added.map(|(id, identity)| object(id, identity))));
+        all.extend(
+            added
+                .map(|(id, identity)| object(id, identity))
+                .collect::<Vec<_>>(),
+        );
         Ok(Self {
             stored,
             all,
@@ -173,12 +177,11 @@ fn of_former_login<'a>(
     // Version 0.2.0 wrote no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
     let is_current = |email: &str| profile.addresses.iter().any(|address| address.as_str() == email);
     let similarity = |email: &str| {
-        Vec::from_iter(
-            email
-                .split('@')
-                .zip(login.split('@'))
-                .map(|(old, new)| old == new),
-        )
+        email
+            .split('@')
+            .zip(login.split('@'))
+            .map(|(old, new)| old == new)
+            .collect::<Vec<_>>()
     };
     stored
         .values()
@@ -251,12 +254,12 @@ pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> Method
         .collect::<Option<BTreeMap<_, _>>>()
         .ok_or(CANNOT_CALCULATE)?;
     let now = identities.hashes();
-    let all = std::collections::BTreeSet::from_iter(known.keys().chain(now.keys()).cloned());
-    let changed = Vec::from_iter(
-        all.into_iter()
-            .filter(|id| known.get(id) != now.get(id))
-            .take(request.objects_max()),
-    );
+    let all: std::collections::BTreeSet<_> = known.keys().chain(now.keys()).cloned().collect();
+    let changed: Vec<_> = all
+        .into_iter()
+        .filter(|id| known.get(id) != now.get(id))
+        .take(request.objects_max())
+        .collect();
     let [mut created, mut updated, mut destroyed] = <[Vec<String>; 3]>::default();
     for id in changed {
         match now.get(&id).map(|hash| known.insert(id.clone(), hash.clone())) {

@@ -94,9 +94,7 @@ impl Tree {
 
     /// Returns a mailbox and its ancestors, from the top down.
     fn path<'a>(&'a self, mailbox: &'a CountedMailbox) -> Vec<&'a CountedMailbox> {
-        let mut path = Vec::from_iter(std::iter::successors(Some(mailbox), |mailbox| {
-            self.parent(mailbox)
-        }));
+        let mut path: Vec<_> = std::iter::successors(Some(mailbox), |mailbox| self.parent(mailbox)).collect();
         path.reverse();
         path
     }
@@ -193,9 +191,11 @@ impl Tree {
             .iter()
             .filter_map(|id| self.0.get(id))
             .map(|mailbox| self.path(mailbox));
-        let mut paths = Vec::from_iter(paths.filter(|path| {
-            !shape.filters_as_tree || path.iter().all(|mailbox| matching.contains(&mailbox.id))
-        }));
+        let mut paths: Vec<_> = paths
+            .filter(|path| {
+                !shape.filters_as_tree || path.iter().all(|mailbox| matching.contains(&mailbox.id))
+            })
+            .collect();
         if !shape.sorts_as_tree {
             paths
                 .iter_mut()
@@ -292,11 +292,10 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         }
         let found = tree.list(call, (&request.filter, &request.sort), shape)?;
         let set = |ids: Vec<ObjectId>| {
-            BTreeSet::from_iter(
-                ids.into_iter()
-                    .map(ObjectId::mailbox)
-                    .filter(|_| !changes.has_only_counts),
-            )
+            ids.into_iter()
+                .map(ObjectId::mailbox)
+                .filter(|_| !changes.has_only_counts)
+                .collect::<BTreeSet<_>>()
         };
         let created = set(changes.created);
         let updated = set(changes.updated);

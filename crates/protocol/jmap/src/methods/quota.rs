@@ -52,13 +52,12 @@ async fn read(call: &Call<'_>) -> Result<(Vec<Value>, String), MethodError> {
             "name": id, "types": [of], "warnLimit": null, "softLimit": null, "description": null,
         }))
     });
-    let objects = Vec::from_iter(objects);
-    let state = Vec::from_iter(
-        objects
-            .iter()
-            .map(|object| object.as_ref().map(ids::digest).unwrap_or_default()),
-    )
-    .join(".");
+    let objects: Vec<_> = objects.into_iter().collect();
+    let state = objects
+        .iter()
+        .map(|object| object.as_ref().map(ids::digest).unwrap_or_default())
+        .collect::<Vec<_>>()
+        .join(".");
     Ok((objects.into_iter().flatten().collect(), state))
 }
 
@@ -71,7 +70,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
 pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request: Changes = call.parse(arguments)?;
     let (_, state) = read(call).await?;
-    let mut known = Vec::from_iter(request.since_state.split('.'));
+    let mut known: Vec<_> = request.since_state.split('.').collect();
     if known.len() != QUOTAS.len()
         || !known
             .iter()

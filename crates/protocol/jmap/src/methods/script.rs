@@ -32,7 +32,7 @@ pub(crate) fn capability(options: &JmapOptions) -> Value {
         "maxSizeScript": options.scripts.script_bytes_max,
         "maxNumberScripts": SCRIPTS_MAX,
         "maxNumberRedirects": options.redirects_max,
-        "sieveExtensions": Vec::from_iter(extensions.iter().map(Extension::name)),
+        "sieveExtensions": extensions.iter().map(Extension::name).collect::<Vec<_>>(),
         "notificationMethods": extensions.has(Extension::Enotify).then_some(["mailto"]),
         "externalLists": extensions.has(Extension::Extlists).then_some(["urn", "tag"]),
     })

@@ -131,7 +131,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
 
 /// Returns a text with one space between its words.
 fn collapsed(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns each character with its offset, and its range in the folded text.

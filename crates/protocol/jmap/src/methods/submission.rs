@@ -353,11 +353,11 @@ fn route(
         ),
     };
     let plain = |text: &String| email::split_mailbox(&plain_address(text)).1.to_owned();
-    let mut recipients = Vec::from_iter(typed.iter().map(plain));
+    let mut recipients: Vec<_> = typed.iter().map(plain).collect();
     let mut seen = HashSet::new();
     recipients.retain(|address| seen.insert(comparison_key(address)));
     let is_invalid = |address: &&String| !is_address(address) || address.contains(is_typographic);
-    let invalid = Vec::from_iter(recipients.iter().filter(is_invalid));
+    let invalid: Vec<_> = recipients.iter().filter(is_invalid).collect();
     match recipients.len() {
         0 => Err(SetError::bare("noRecipients")),
         count if count > RECIPIENTS_MAX => {
@@ -409,7 +409,10 @@ fn outgoing(
         due.map_or(0, |due| due.seconds().cast_signed())
             .max(service.now()),
     );
-    let dropped = Vec::from_iter(["Bcc", "Resent-Bcc"].into_iter().chain(due.map(|_| "Date")));
+    let dropped: Vec<_> = ["Bcc", "Resent-Bcc"]
+        .into_iter()
+        .chain(due.map(|_| "Date"))
+        .collect();
     // The client's address is in the mail log, and is not the recipients' business.
     let mut message =
         format!("Received: by {} with HTTPS; {now}\r\n", service.options.host_name).into_bytes();

@@ -62,7 +62,7 @@ async fn all(call: &mut Call<'_>) -> Result<(Vec<ThreadId>, State), MethodError>
         if found.len() == count {
             let changes =
                 standard::logged_changes(call, ObjectType::Thread, &ids::state(state), u64::MAX).await?;
-            let newer = BTreeSet::from_iter(changes.created.iter().map(|id| ThreadId(id.0)));
+            let newer: BTreeSet<_> = changes.created.iter().map(|id| ThreadId(id.0)).collect();
             let threads = found.iter().map(|email| email.thread);
             return Ok((threads.filter(|thread| !newer.contains(thread)).collect(), state));
         }

@@ -182,11 +182,10 @@ impl Report<'_> {
             .recipients
             .iter()
             .map(|accepted| &accepted.recipient);
-        let accounts = BTreeSet::from_iter(
-            recipients
-                .filter(|recipient| recipient.backend.is_none())
-                .map(|recipient| recipient.account),
-        );
+        let accounts: BTreeSet<_> = recipients
+            .filter(|recipient| recipient.backend.is_none())
+            .map(|recipient| recipient.account)
+            .collect();
         let recorded = accounts
             .into_iter()
             .map(|account| self.shared.delivery.record_refusal(account, &self.sender, reason));

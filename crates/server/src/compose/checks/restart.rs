@@ -92,7 +92,7 @@ impl RestartCheck {
             .nodes
             .values()
             .filter(|node| node.state == topology::NodeState::Active);
-        let seeds = Vec::from_iter(members.take(3).map(|node| &node.address));
+        let seeds: Vec<_> = members.take(3).map(|node| &node.address).collect();
         self.nodes.would_miss(settings, &known).await.then(|| {
             format!(
                 "settings: neither `cluster.nodes` nor `cluster.seeds` leads to a storage node of this cluster; remove \

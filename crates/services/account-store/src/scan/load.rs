@@ -136,8 +136,11 @@ impl Plan {
     }
 
     async fn read_pages(&self, rows: &mut [Row]) -> Result<(), StoreError> {
-        let rows = Vec::from_iter(rows.iter_mut().filter(|row| row.is_worth_a_page()));
-        let wanted = Vec::from_iter(rows.iter().map(|row| (row.page, Vec::from_iter(row.misses()))));
+        let rows: Vec<_> = rows.iter_mut().filter(|row| row.is_worth_a_page()).collect();
+        let wanted: Vec<_> = rows
+            .iter()
+            .map(|row| (row.page, row.misses().collect::<Vec<_>>()))
+            .collect();
         let reader = self.reader.clone();
         let read = move |(page, blobs): &(PageId, Vec<BlobId>)| reader.read_page(*page, blobs);
         let pages = self
@@ -158,7 +161,7 @@ impl Plan {
 
     /// Reads the first missing summaries, as far as they fit in memory. One that cannot be read is `None`.
     async fn read_misses(&self, rows: &[Row]) -> Result<Vec<Option<VersionedSummary>>, StoreError> {
-        let misses = Vec::from_iter(rows.iter().flat_map(Row::misses).enumerate());
+        let misses: Vec<_> = rows.iter().flat_map(Row::misses).enumerate().collect();
         let reader = self.reader.clone();
         let bytes = AtomicUsize::new(0);
         let read = move |(position, blob): &(usize, BlobId)| {

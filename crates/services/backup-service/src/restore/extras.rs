@@ -56,7 +56,7 @@ impl Restorer {
         }
         // These were restored with their subscriptions.
         let mailboxes = own_mailboxes(rows)?.into_iter();
-        let mailboxes = BTreeSet::from_iter(mailboxes.map(|(mailbox, _)| mailbox.name));
+        let mailboxes: BTreeSet<_> = mailboxes.map(|(mailbox, _)| mailbox.name).collect();
         let is_restored = |command: &Command| match command {
             Command::Mailbox(MailboxCommand::Subscribe { name, .. }) => mailboxes.contains(name),
             _ => false,
@@ -116,7 +116,10 @@ impl Restorer {
         self.find_grantees(target, saved).await?;
         let id = target.id;
         let is_copy = is_copy(target, saved);
-        let by_name = |rows, counterparts| parts_of(rows, id, is_copy, counterparts).map(BTreeMap::from_iter);
+        let by_name = |rows, counterparts| {
+            parts_of(rows, id, is_copy, counterparts)
+                .map(|parts| parts.into_iter().collect::<BTreeMap<_, _>>())
+        };
         let unchanged = Counterparts::new();
         let here = by_name(&target.rows, &unchanged)?;
         let base = target

@@ -71,7 +71,7 @@ impl Restorer {
             uid_next: None,
             highest_modseq: ModSeq::ZERO,
         })];
-        let pairs = Vec::from_iter(record.uids);
+        let pairs: Vec<_> = record.uids.into_iter().collect();
         steps.extend(pairs.chunks(IMPORT_MESSAGES_MAX).map(|pairs| ImportStep::Link {
             mailbox: mailbox.id,
             uids: pairs.iter().copied().collect(),

@@ -85,7 +85,7 @@ impl Repository {
     pub async fn reports(&self) -> Result<Vec<ReportName>> {
         let files = self.cluster_files(REPORTS).await?;
         self.check_mounted().await?;
-        let mut names = Vec::from_iter(files.iter().filter_map(|name| ReportName::parse(name)));
+        let mut names: Vec<_> = files.iter().filter_map(|name| ReportName::parse(name)).collect();
         names.sort_unstable();
         Ok(names)
     }

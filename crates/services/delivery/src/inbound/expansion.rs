@@ -211,7 +211,11 @@ impl Inbound {
         if ready.len() == targets.len() {
             return Ok(());
         }
-        let names = Vec::from_iter(ready.iter().map(|found| found.target.address.as_str())).join("\0");
+        let names = ready
+            .iter()
+            .map(|found| found.target.address.as_str())
+            .collect::<Vec<_>>()
+            .join("\0");
         let key = once_key(incoming, "team", &names);
         // If the MTA's retries cannot be recognised, each would be another copy.
         if !ready.is_empty()

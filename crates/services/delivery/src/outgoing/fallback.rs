@@ -36,7 +36,10 @@ impl Outbox {
                 .store
                 .read_account(account, |rows| Ok(read::login_rules(rows)?));
             if !rules.await?.protocols.contains(Protocols::SUBMISSION) {
-                let dropped = Vec::from_iter(decision.outgoing.extract_if(.., |mail| is_authored(mail)));
+                let dropped: Vec<_> = decision
+                    .outgoing
+                    .extract_if(.., |mail| is_authored(mail))
+                    .collect();
                 let cause = "The message was not sent: sending is switched off for the account.";
                 self.record_dropped(decision, dropped, cause);
                 // The sender is not told of the rejection, so the message must not vanish.

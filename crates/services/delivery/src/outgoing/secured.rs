@@ -80,7 +80,7 @@ fn summary(ended: &[SubmissionRecord]) -> String {
 
 /// Returns the first items, followed by the number of the others.
 fn first(mut items: impl Iterator<Item = String>, count: usize) -> Vec<String> {
-    let mut shown = Vec::from_iter(items.by_ref().take(count));
+    let mut shown: Vec<_> = items.by_ref().take(count).collect();
     let others = items.count();
     shown.extend((others > 0).then(|| format!("and {others} more")));
     shown

@@ -87,11 +87,10 @@ impl Outbox {
                 tracing::info!(account = %queue.account, %error, "failed to store the copies for local targets; deferring them");
             }
             // A disaster must not keep the removal from the queue, but lose the copies.
-            let groups = BTreeSet::from_iter(
-                recipients
-                    .iter()
-                    .map(|target| self.store.group_of(target.account)),
-            );
+            let groups: BTreeSet<_> = recipients
+                .iter()
+                .map(|target| self.store.group_of(target.account))
+                .collect();
             let others = groups.into_iter().filter(|group| *group != queue.group);
             join_all(others.map(|group| self.store.replication().is_on_standby(group))).await;
             results.extend(targets.into_iter().zip(outcomes));

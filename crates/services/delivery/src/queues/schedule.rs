@@ -175,7 +175,10 @@ impl Queues {
             .known
             .iter()
             .filter(|(_, entry)| entry.holder == Holder::Nobody);
-        for (queue, status) in Vec::from_iter(waiting.map(|(queue, entry)| (*queue, entry.status))) {
+        for (queue, status) in waiting
+            .map(|(queue, entry)| (*queue, entry.status))
+            .collect::<Vec<_>>()
+        {
             self.put(queue, QueueStatus { due: now, ..status });
         }
     }

@@ -143,9 +143,9 @@ impl Findings {
         let mut tests = Tests::new(view, None);
         let open = candidates(view, filter)
             .filter(|(id, entry)| !self.read.contains(id) && tests.holds(filter, *id, entry) != Some(false));
-        let mut open = Vec::from_iter(
-            open.filter_map(|(id, entry)| entry.copies.first().map(|copy| (id, (copy.mailbox, copy.uid)))),
-        );
+        let mut open: Vec<_> = open
+            .filter_map(|(id, entry)| entry.copies.first().map(|copy| (id, (copy.mailbox, copy.uid))))
+            .collect();
         open.sort_unstable_by_key(|(_, message)| *message);
         open
     }

@@ -52,13 +52,13 @@ impl View {
             .entries
             .into_iter()
             .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
-        let present = Vec::from_iter(present.filter(|(mailbox, _)| is_shown(mailbox)));
+        let present: Vec<_> = present.filter(|(mailbox, _)| is_shown(mailbox)).collect();
         let trash = present
             .iter()
             .find(|(mailbox, _)| mailbox.special_use.contains(SpecialUse::TRASH))
             .map(|(mailbox, _)| mailbox.id);
         if trash != self.trash {
-            for thread in Vec::from_iter(self.threads.keys().copied()) {
+            for thread in self.threads.keys().copied().collect::<Vec<_>>() {
                 self.uncount(thread);
             }
             self.trash = trash;
@@ -71,7 +71,7 @@ impl View {
             .mailboxes
             .iter()
             .filter(|(id, entry)| !valid.contains(&(**id, entry.stored.uid_validity)));
-        for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
+        for id in gone.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.remove_copies(id, |_| true);
             self.mailboxes.remove(&id);
         }
@@ -180,7 +180,7 @@ impl View {
             .get(&mailbox)
             .into_iter()
             .flat_map(|entry| entry.messages.keys().copied());
-        for uid in Vec::from_iter(known.filter(|uid| is_gone(*uid))) {
+        for uid in known.filter(|uid| is_gone(*uid)).collect::<Vec<_>>() {
             self.remove_copy(mailbox, uid);
         }
     }

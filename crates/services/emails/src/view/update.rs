@@ -114,13 +114,12 @@ impl View {
             keywords.remove(SEEN);
         }
         // No mailbox has the ID zero, and no keyword a space.
-        let mut text = Vec::from_iter(
-            mailboxes
-                .into_iter()
-                .map(|id| id.0)
-                .chain([0])
-                .flat_map(u32::to_le_bytes),
-        );
+        let mut text: Vec<_> = mailboxes
+            .into_iter()
+            .map(|id| id.0)
+            .chain([0])
+            .flat_map(u32::to_le_bytes)
+            .collect();
         text.extend(keywords.iter().flat_map(|keyword| keyword.bytes().chain([b' '])));
         xxh3_64(&text)
     }
@@ -156,14 +155,17 @@ impl View {
             .iter()
             .map(|mailbox| (mailbox.id, mailbox.name.as_str()))
             .collect();
-        update.mailboxes = Vec::from_iter(counted.iter().map(|mailbox| {
-            // A mailbox keeps its own name if an ancestor is renamed.
-            let parent = mailbox
-                .parent
-                .and_then(|parent| names.get(&parent))
-                .map_or(0, |name| name.len());
-            indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
-        }));
+        update.mailboxes = counted
+            .iter()
+            .map(|mailbox| {
+                // A mailbox keeps its own name if an ancestor is renamed.
+                let parent = mailbox
+                    .parent
+                    .and_then(|parent| names.get(&parent))
+                    .map_or(0, |name| name.len());
+                indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
+            })
+            .collect::<Vec<_>>();
         let before = std::mem::replace(&mut self.indexed_mailboxes, update.mailboxes.clone());
         let mut before: BTreeMap<_, _> = before.into_iter().map(|mailbox| (mailbox.id, mailbox)).collect();
         let mut changes = Vec::new();

@@ -115,10 +115,11 @@ impl MaildirFiles {
         }
         self.set_overflow(message, overflow)?;
         letters.sort_unstable();
-        let path = self
-            .folder
-            .join("cur")
-            .join(format!("{}:2,{}", message.base, String::from_iter(letters)));
+        let path = self.folder.join("cur").join(format!(
+            "{}:2,{}",
+            message.base,
+            letters.into_iter().collect::<String>()
+        ));
         if path != message.path {
             fs::rename(&message.path, &path)?;
             message.path = path;

@@ -84,7 +84,10 @@ impl MboxSource {
         if is_dir {
             let package =
                 root.join("mbox").is_file() && root.extension().is_some_and(|extension| extension == "mbox");
-            let levels = Vec::from_iter(package.then(|| decoded(tree::directory_level(root))));
+            let levels: Vec<_> = package
+                .then(|| decoded(tree::directory_level(root)))
+                .into_iter()
+                .collect();
             tree::visit(&mut builder, root, &levels);
             subscriptions = read_subscriptions(&root.join(".subscriptions"), b"/", &mut builder.walk);
         }

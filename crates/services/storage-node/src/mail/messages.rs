@@ -172,11 +172,15 @@ pub(super) async fn describe(
         .await?;
     // A step that has ended early fills the batch by itself, so no message is skipped.
     let mut bytes = 0;
-    let messages = Vec::from_iter(steps.into_iter().flatten().take_while(|message| {
-        let has_room = bytes < BATCH_BYTES;
-        bytes += message.summary.as_ref().map_or(0, Bytes::len);
-        has_room
-    }));
+    let messages: Vec<_> = steps
+        .into_iter()
+        .flatten()
+        .take_while(|message| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += message.summary.as_ref().map_or(0, Bytes::len);
+            has_room
+        })
+        .collect();
     let rest = records.get(messages.len()..).unwrap_or_default().to_vec();
     Ok((messages, rest))
 }

@@ -188,11 +188,14 @@ impl<'a> Remover<'a> {
         for (uid, flags) in originals().filter(|(_, flags)| *flags != FlagBits::EMPTY) {
             inherited.entry(flags).or_default().insert(uid);
         }
-        let inherited = Vec::from_iter(inherited.into_iter().map(|(flags, uids)| InheritedFlags {
-            mailbox: mailbox.id,
-            uids,
-            flags: mailbox.named_flags(flags),
-        }));
+        let inherited: Vec<_> = inherited
+            .into_iter()
+            .map(|(flags, uids)| InheritedFlags {
+                mailbox: mailbox.id,
+                uids,
+                flags: mailbox.named_flags(flags),
+            })
+            .collect();
         for flags in &inherited {
             self.commit(store(flags.clone(), FlagOperation::Add)).await?;
         }

@@ -134,7 +134,7 @@ impl Checkpoint {
         self.totals.encode(out);
         put_varints(out, [self.segments.len() as u64]);
         put_varints(out, self.segments.iter().map(|(segment, _)| segment.0));
-        let lengths = Vec::from_iter(self.segments.iter().map_while(|(_, len)| *len));
+        let lengths: Vec<_> = self.segments.iter().map_while(|(_, len)| *len).collect();
         put_varints(out, [lengths.len() as u64]);
         put_varints(out, lengths);
     }

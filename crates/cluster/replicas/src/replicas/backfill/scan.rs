@@ -172,7 +172,8 @@ impl Replicas {
             // In this order, neighbours share a page of the index.
             blobs.sort_unstable();
             blobs.dedup();
-            content.lacking(group, blobs).map(BTreeSet::from_iter)
+            let lacking = content.lacking(group, blobs);
+            lacking.map(|blobs| blobs.into_iter().collect::<BTreeSet<_>>())
         };
         let missing = self.inner.blocking.run(look_up).await;
         missing.map_err(|error| self.store_error(&error))?

@@ -83,7 +83,7 @@ impl Replicas {
             .filled_standbys()
             .into_iter()
             .filter(|(_, node)| !dead.contains(node));
-        let mut answers = FuturesUnordered::from_iter(alive.map(|(standby, node)| ask(standby, node)));
+        let mut answers: FuturesUnordered<_> = alive.map(|(standby, node)| ask(standby, node)).collect();
         let mut needed = known.standby_quorum(group);
         while (1..=answers.len()).contains(&needed) {
             needed -= usize::from(answers.next().await == Some(true));

@@ -155,7 +155,7 @@ impl Replicas {
                 continue;
             };
             let members = known.groups.values().flat_map(topology::Group::members);
-            let members = BTreeSet::from_iter(members.map(|(replica, _)| replica.0));
+            let members: BTreeSet<_> = members.map(|(replica, _)| replica.0).collect();
             let current = {
                 let mut saved = self.inner.recovery_points.saved.lock();
                 saved.points.retain(|replica, _| members.contains(replica));

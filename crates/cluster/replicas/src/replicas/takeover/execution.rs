@@ -63,7 +63,7 @@ impl Replicas {
             *self.inner.assigned.lock() = Some(Arc::new(placement));
             drop(adopting);
 
-            let forced = Vec::from_iter(forced.into_iter().map(|(group, _)| group));
+            let forced: Vec<_> = forced.into_iter().map(|(group, _)| group).collect();
             for group in forced.iter().copied().chain(founder.map(|_| TOPOLOGY)) {
                 self.await_leadership(group)
                     .await
@@ -78,7 +78,10 @@ impl Replicas {
                 .moves
                 .iter()
                 .flat_map(|(id, moved)| moved.settling_steps(*id, order.takeover));
-            for (group, step) in Vec::from_iter(steps.filter(|(group, _)| forced.contains(group))) {
+            for (group, step) in steps
+                .filter(|(group, _)| forced.contains(group))
+                .collect::<Vec<_>>()
+            {
                 match self.take_slot_step(group, step).await {
                     Ok(()) | Err(StoreError::Rejected(_)) => {}
                     Err(error) => return Err(failed(group, &error)),

@@ -50,21 +50,24 @@ impl SummaryReader {
     pub fn read_page(&self, page: PageId, wanted: &[BlobId]) -> PageHits {
         let entries = self.content.read_entries(self.group, page);
         let mut omitted = 0;
-        let summaries = Vec::from_iter(wanted.iter().map(|blob| {
-            let entry = entries.iter().find(|entry| entry.blob == *blob)?;
-            omitted += usize::from(entry.summary.is_none());
-            let found = entry
-                .summary
-                .as_ref()
-                .filter(|found| self.purpose.is_served_by(found))?;
-            // A slice would keep the whole page in memory.
-            let summary = Summary {
-                version: found.version,
-                bytes: Bytes::copy_from_slice(&found.bytes),
-            };
-            self.content.cache_summary(self.group, *blob, &summary);
-            Some(summary)
-        }));
+        let summaries: Vec<_> = wanted
+            .iter()
+            .map(|blob| {
+                let entry = entries.iter().find(|entry| entry.blob == *blob)?;
+                omitted += usize::from(entry.summary.is_none());
+                let found = entry
+                    .summary
+                    .as_ref()
+                    .filter(|found| self.purpose.is_served_by(found))?;
+                // A slice would keep the whole page in memory.
+                let summary = Summary {
+                    version: found.version,
+                    bytes: Bytes::copy_from_slice(&found.bytes),
+                };
+                self.content.cache_summary(self.group, *blob, &summary);
+                Some(summary)
+            })
+            .collect();
         self.content
             .inner
             .reads

@@ -86,7 +86,7 @@ impl WordReader {
                     self.unspaced = match self.unspaced {
                         Unspaced::Nothing => Unspaced::First(character),
                         Unspaced::First(before) | Unspaced::Next(before) => {
-                            found(String::from_iter([before, character]).as_str());
+                            found([before, character].into_iter().collect::<String>().as_str());
                             Unspaced::Next(character)
                         }
                     };

@@ -51,8 +51,8 @@ pub(super) fn update(copies: &[EmailCopy], patch: &Patch) -> Result<Plan, Reject
     let (leaving, kept): (Vec<_>, Vec<_>) = copies
         .iter()
         .partition(|copy| patch.mailboxes.drops(&copy.mailbox));
-    let staying = BTreeSet::from_iter(kept.iter().map(|copy| copy.mailbox));
-    let entering = Vec::from_iter(patch.mailboxes.added.difference(&staying).copied());
+    let staying: BTreeSet<_> = kept.iter().map(|copy| copy.mailbox).collect();
+    let entering: Vec<_> = patch.mailboxes.added.difference(&staying).copied().collect();
     match staying.len() + entering.len() {
         0 => return Err(Rejection::NoSuchMailbox),
         count if count > MAILBOXES_PER_EMAIL_MAX && !entering.is_empty() => {
@@ -61,7 +61,7 @@ pub(super) fn update(copies: &[EmailCopy], patch: &Patch) -> Result<Plan, Reject
         _ => {}
     }
 
-    let mut wanted = BTreeSet::from_iter(patch.keywords.added.iter().cloned());
+    let mut wanted: BTreeSet<_> = patch.keywords.added.iter().cloned().collect();
     if !leaving.is_empty() {
         // A copy that is expunged may have keywords that the others lack, and must not take them along.
         let present = EmailCopy::keywords_of_all(copies).into_iter().map(str::to_owned);
@@ -83,21 +83,20 @@ pub(super) fn update(copies: &[EmailCopy], patch: &Patch) -> Result<Plan, Reject
 }
 
 fn change_keywords(plan: &mut Plan, copy: &EmailCopy, wanted: &BTreeSet<String>, patch: &SetPatch<String>) {
-    let lacking = Vec::from_iter(
-        wanted
-            .iter()
-            .filter(|keyword| !copy.keywords.contains(keyword))
-            .cloned(),
-    );
+    let lacking: Vec<_> = wanted
+        .iter()
+        .filter(|keyword| !copy.keywords.contains(keyword))
+        .cloned()
+        .collect();
     if !lacking.is_empty() {
         plan.push(step(Action::AddKeywords(lacking), copy));
     }
-    let surplus = Vec::from_iter(
-        copy.keywords
-            .iter()
-            .filter(|keyword| patch.drops(keyword))
-            .cloned(),
-    );
+    let surplus: Vec<_> = copy
+        .keywords
+        .iter()
+        .filter(|keyword| patch.drops(keyword))
+        .cloned()
+        .collect();
     if !surplus.is_empty() {
         plan.push(step(Action::RemoveKeywords(surplus), copy));
     }

@@ -36,8 +36,11 @@ pub(super) fn describe(
             about(Kind::Expunged, *mailbox, &UidSet::range(*uid, *uid)).with_detail("replaced"),
             about(Kind::Uploaded, new.mailbox, &new.uids),
         ],
-        (Command::Import(command), _) => Vec::from_iter(of_import(command)),
-        _ => Vec::from_iter(of_tree(work, command)?.or_else(|| of_messages(command, reply))),
+        (Command::Import(command), _) => of_import(command).into_iter().collect::<Vec<_>>(),
+        _ => of_tree(work, command)?
+            .or_else(|| of_messages(command, reply))
+            .into_iter()
+            .collect::<Vec<_>>(),
     };
     for item in &mut items {
         for (id, name) in [

@@ -80,7 +80,7 @@ fn of_account(work: &Workspace<'_>, command: &AccountCommand) -> Option<Item> {
 fn of_switch(switch: ProtocolSwitch) -> Item {
     let on = switch.on.names().map(|name| format!("{name} on"));
     let off = switch.off.names().map(|name| format!("{name} off"));
-    item(Kind::LoginRules, &Vec::from_iter(on.chain(off)).join(", "))
+    item(Kind::LoginRules, &on.chain(off).collect::<Vec<_>>().join(", "))
 }
 
 fn of_login(change: &LoginChange) -> Option<Item> {
@@ -99,7 +99,11 @@ fn of_forwarding(command: &ForwardingCommand) -> Option<Item> {
     Some(match command {
         ForwardingCommand::SetForward(forward) if forward.targets.is_empty() => item(Kind::Forward, "off"),
         ForwardingCommand::SetForward(forward) => {
-            let targets = Vec::from_iter(forward.targets.iter().map(|target| target.address.as_str()));
+            let targets: Vec<_> = forward
+                .targets
+                .iter()
+                .map(|target| target.address.as_str())
+                .collect();
             item(Kind::Forward, &format!("to {}", targets.join(", ")))
         }
         ForwardingCommand::ChangeForward { change, keeps_copy } => {
@@ -112,7 +116,7 @@ fn of_forwarding(command: &ForwardingCommand) -> Option<Item> {
                 keeps_copy.map(|keeps| if keeps { "with a copy" } else { "without a copy" }.to_owned());
             item(
                 Kind::Forward,
-                &Vec::from_iter(added.chain(removed).chain(copy)).join(", "),
+                &added.chain(removed).chain(copy).collect::<Vec<_>>().join(", "),
             )
         }
         ForwardingCommand::SetVacation(reply) => vacation(reply.is_some()),

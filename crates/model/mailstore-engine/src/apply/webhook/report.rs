@@ -98,7 +98,12 @@ pub(in crate::apply) fn plain(work: &mut Workspace<'_>, kind: EventKind) -> Resu
         .kinds
         .contains(kind)
         .then(|| journal::bare_event(work, kind));
-    queue_all(work, &Outline::of(work), Vec::from_iter(event), false)
+    queue_all(
+        work,
+        &Outline::of(work),
+        event.into_iter().collect::<Vec<_>>(),
+        false,
+    )
 }
 
 fn queue_all(

@@ -280,7 +280,7 @@ fn write_head(
     let enabled = connection.session.enabled;
     let (state, changed) = job.state(uid);
     let is_recent = connection.selected()?.recent().contains(uid);
-    let recent = UidSet::from_iter(is_recent.then_some(uid));
+    let recent: UidSet = is_recent.then_some(uid).into_iter().collect();
     let shown = state.zip(job.view.as_ref()).map(|(state, view)| Shown {
         state,
         names: report::flag_names(view.mailbox(), &recent, enabled),

@@ -198,13 +198,17 @@ fn is_of_type(given: &str, name: &str) -> bool {
 
 /// Returns a multipart of several parts, a single part itself, or nothing.
 fn multipart(subtype: &str, parts: impl Iterator<Item = Value>) -> Option<Value> {
-    let mut parts = Vec::from_iter(parts);
+    let mut parts: Vec<_> = parts.into_iter().collect();
     match parts.len() {
         0 | 1 => parts.pop(),
-        _ => Some(Value::from_iter([
-            ("type", format!("multipart/{subtype}").into()),
-            ("subParts", Value::from(parts)),
-        ])),
+        _ => Some(
+            [
+                ("type", format!("multipart/{subtype}").into()),
+                ("subParts", Value::from(parts)),
+            ]
+            .into_iter()
+            .collect::<Value>(),
+        ),
     }
 }
 

@@ -127,10 +127,9 @@ impl HeaderProperty {
 
     fn value(&self, field: &HeaderField<'_>) -> Value {
         let addresses = |list: Vec<EmailAddress>| {
-            Value::from_iter(
-                list.into_iter()
-                    .map(|one| json!({ "name": one.name, "email": one.email })),
-            )
+            list.into_iter()
+                .map(|one| json!({ "name": one.name, "email": one.email }))
+                .collect::<Value>()
         };
         match self.form {
             Form::Raw => field.as_raw().into(),

@@ -142,9 +142,10 @@ impl Wanted {
     pub(super) fn spans(&self, summary: &SummaryRef<'_>, root: &BodyPart) -> Vec<Span> {
         let has_fields = |list: &[Property]| header_scans(list) > 0;
         let of_parts = self.has_parts() && has_fields(&self.of_part);
-        let mut spans = Vec::from_iter(
-            ((of_parts || has_fields(&self.of_email)) && summary.header().is_none()).then_some(root.header),
-        );
+        let mut spans: Vec<_> = ((of_parts || has_fields(&self.of_email)) && summary.header().is_none())
+            .then_some(root.header)
+            .into_iter()
+            .collect();
         spans.extend(
             root.all()
                 .into_iter()
@@ -361,7 +362,7 @@ impl Described<'_> {
     }
 
     fn simple(&self, property: &Property) -> Value {
-        let set = |names: Vec<String>| Value::from_iter(names.into_iter().map(|name| (name, true)));
+        let set = |names: Vec<String>| names.into_iter().map(|name| (name, true)).collect::<Value>();
         match (property.name.as_str(), self.email, &self.summary) {
             ("blobId", _, _) => self.blob.to_string().into(),
             ("id", Some(email), _) => ids::email(email.id).into(),

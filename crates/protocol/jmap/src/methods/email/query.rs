@@ -167,7 +167,7 @@ impl Builder<'_> {
 
     /// Returns the condition that each word and quoted phrase of a text is found.
     fn search(&mut self, text: &str, key: impl Fn(String) -> SearchKey) -> Result<Filter, MethodError> {
-        let mut keys = Vec::from_iter(terms(text).into_iter().map(&key));
+        let mut keys: Vec<_> = terms(text).into_iter().map(&key).collect();
         // An empty text still asks for the field.
         keys.extend(keys.is_empty().then(|| key(String::new())));
         self.searches += keys.len();

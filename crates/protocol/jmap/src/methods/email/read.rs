@@ -35,7 +35,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
             (all.into_iter().map(ids::email).collect(), Some(state))
         }
     };
-    let valid = Vec::from_iter(given.iter().filter_map(|id| ids::parse_email(id)));
+    let valid: Vec<_> = given.iter().filter_map(|id| ids::parse_email(id)).collect();
     let batch_size = if wanted.needs_summary() {
         BATCH_EMAILS
     } else {
@@ -168,13 +168,12 @@ impl Source {
                 bytes_max -= span.len();
                 (part, span)
             });
-        let parts = Vec::from_iter(parts.filter(|(_, span)| !span.is_empty()));
-        let spans = Vec::from_iter(
-            parts
-                .iter()
-                .map(|(_, span)| *span)
-                .chain(summary.header().is_none().then_some(root.header)),
-        );
+        let parts: Vec<_> = parts.filter(|(_, span)| !span.is_empty()).collect();
+        let spans: Vec<_> = parts
+            .iter()
+            .map(|(_, span)| *span)
+            .chain(summary.header().is_none().then_some(root.header))
+            .collect();
         message.content = read_spans(user, email, &spans, memory).await?;
         let texts = parts.iter().map(|(part, span)| {
             let (text, _) = decode_text(part, message.bytes(*span), *span == part.body);
@@ -189,7 +188,7 @@ impl Source {
             subject: mail_message::entity::fields_named(header, "Subject")
                 .last()
                 .map(|field| field.as_text()),
-            text: Vec::from_iter(texts).join(" "),
+            text: texts.into_iter().collect::<Vec<_>>().join(" "),
         })
     }
 }

@@ -198,11 +198,11 @@ impl Outcome {
             ..Selection::default()
         };
         let now = call.user.snapshot(selection).await?;
-        let threads = BTreeMap::from_iter(
-            now.emails
-                .iter()
-                .map(|email| (email.id, ids::thread(email.thread))),
-        );
+        let threads: BTreeMap<_, _> = now
+            .emails
+            .iter()
+            .map(|email| (email.id, ids::thread(email.thread)))
+            .collect();
         for (name, (id, size)) in created {
             let outcome = match refusals.remove(&(Operation::Create, id)) {
                 Some(error) => Err(error.into()),

@@ -61,7 +61,11 @@ pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Argument
         let updated = Box::pin(editor.update(&id, &patch)).await;
         editor.response.record_update(id, updated)?;
     }
-    let mut destroyed = Vec::from_iter(request.destroy.iter().map(|id| editor.call.id(id).to_owned()));
+    let mut destroyed: Vec<_> = request
+        .destroy
+        .iter()
+        .map(|id| editor.call.id(id).to_owned())
+        .collect();
     destroyed.sort_by_key(|id| {
         std::cmp::Reverse(
             tree.find(id)
@@ -90,8 +94,8 @@ fn parents_first(creations: BTreeMap<String, Object>) -> Vec<(String, Object)> {
         });
         ancestors.take(mailstore::name::NAME_DEPTH_MAX + 1).count()
     };
-    let depths = Vec::from_iter(creations.keys().map(depth));
-    let mut ordered = Vec::from_iter(depths.into_iter().zip(creations));
+    let depths: Vec<_> = creations.keys().map(depth).collect();
+    let mut ordered: Vec<_> = depths.into_iter().zip(creations).collect();
     ordered.sort_by_key(|(depth, _)| *depth);
     ordered.into_iter().map(|(_, creation)| creation).collect()
 }

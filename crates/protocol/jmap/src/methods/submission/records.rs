@@ -125,12 +125,11 @@ pub(super) fn created(label: &SubmissionLabel) -> Value {
 fn object((label, record): (&SubmissionLabel, &SubmissionRecord)) -> Value {
     let mut object = created(label);
     let parameters = label.hold_until.map(|_| json!({ "HOLDUNTIL": object["sendAt"] }));
-    let recipients = Vec::from_iter(
-        record
-            .recipients
-            .iter()
-            .map(|to| json!({ "email": to.address, "parameters": null })),
-    );
+    let recipients: Vec<_> = record
+        .recipients
+        .iter()
+        .map(|to| json!({ "email": to.address, "parameters": null }))
+        .collect();
     object["identityId"] = label.identity.as_str().into();
     object["emailId"] = label.email.as_str().into();
     object["envelope"] =
@@ -302,7 +301,7 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, arguments: Ar
     let [created, updated, destroyed] = changed_since(&list, &request.since_query_state)?;
     let ids = matching(call, &list, &request.filter, &request.sort).await?;
     let total = ids.len() as u64;
-    let changed = BTreeSet::from_iter(created.iter().chain(&updated));
+    let changed: BTreeSet<_> = created.iter().chain(&updated).collect();
     let added = (0..).zip(ids).filter(|(_, id)| changed.contains(id)).collect();
     request.respond((&state_of(&list), total), [updated, destroyed].concat(), added)
 }

@@ -273,11 +273,10 @@ impl CatchUp<'_> {
 fn is_reconfigured(sides: Sides<'_>) -> Result<bool, StoreError> {
     let outline = |rows: &MemoryRows| {
         let account = tables::account(rows)?;
-        let names = Vec::from_iter(
-            own_mailboxes(rows)?
-                .into_iter()
-                .map(|(mailbox, _)| (mailbox.id, mailbox.name, mailbox.special_use)),
-        );
+        let names: Vec<_> = own_mailboxes(rows)?
+            .into_iter()
+            .map(|(mailbox, _)| (mailbox.id, mailbox.name, mailbox.special_use))
+            .collect();
         let settings = settings::settings_of(rows, account.id, &Default::default())?;
         Ok::<_, StoreError>((
             account.address,

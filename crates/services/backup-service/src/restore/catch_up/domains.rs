@@ -64,7 +64,7 @@ impl CatchUp<'_> {
         report: &mut Target,
     ) -> Result<(), StoreError> {
         let router = &self.restorer.service.router;
-        let mut abandoned = Vec::from_iter(saved.abandoned.into_values());
+        let mut abandoned: Vec<_> = saved.abandoned.into_values().collect();
         // An alias domain needs its target.
         abandoned.sort_by_key(|(domain, _)| domain.settings.alias_of.is_some());
         for (domain, is_fork_known) in abandoned {

@@ -254,11 +254,11 @@ async fn send_seen_conflicts(
     reports.retain(|name| name.has_conflicts && name.pass <= seen);
     for name in reports {
         for step in read_report(repository, name).await? {
-            let notes = Vec::from_iter(
-                step.conflicts
-                    .iter()
-                    .map(|conflict| format!("earlier conflict: {conflict}")),
-            );
+            let notes: Vec<_> = step
+                .conflicts
+                .iter()
+                .map(|conflict| format!("earlier conflict: {conflict}"))
+                .collect();
             if !notes.is_empty() {
                 let RestoreProgress { address, as_of, .. } = step;
                 send_progress(

@@ -132,7 +132,7 @@ impl CatchUp<'_> {
         uids: &UidSet,
         command: impl Fn(UidSet) -> MessageCommand,
     ) -> Result<(), StoreError> {
-        for uids in Vec::from_iter(uids.iter()).chunks(MESSAGES_PER_ENTRY) {
+        for uids in uids.iter().collect::<Vec<_>>().chunks(MESSAGES_PER_ENTRY) {
             let command = Command::Message(command(uids.iter().copied().collect()));
             let outcome = self.restorer.change(target, command).await;
             target.record(what, outcome)?;
@@ -154,7 +154,7 @@ fn report_undeleted(
     let removed = deleted(saved)?
         .into_iter()
         .filter(|(record, _)| uids.contains(record.uid));
-    let removed = HashSet::<EmailId>::from_iter(removed.map(|(record, _)| record.email_id));
+    let removed: HashSet<EmailId> = removed.map(|(record, _)| record.email_id).collect();
     let by_staff = undeleted.iter().filter(|id| removed.contains(id)).count();
     let messages = |count: usize| counted(count as u64, "message");
     if by_staff > 0 {
@@ -188,7 +188,11 @@ impl Plan {
     fn of(sides: Sides<'_>, target: &Target) -> Result<Self, StoreError> {
         let mut plan = Self::default();
         let mut abandoned = emails(&sides.saved.state.rows)?;
-        let save_dates = BTreeSet::from_iter(abandoned.values().flatten().map(|saved| saved.record.saved));
+        let save_dates: BTreeSet<_> = abandoned
+            .values()
+            .flatten()
+            .map(|saved| saved.record.saved)
+            .collect();
         let mut present = emails(&target.rows)?;
         for (id, at_fork) in sides.at_fork.map(emails).transpose()?.unwrap_or_default() {
             if !present.contains_key(&id)
@@ -200,7 +204,7 @@ impl Plan {
             let mut theirs = abandoned.remove(&id).unwrap_or_default();
             // If it has been deleted here, neither do its new copies return.
             let Some(mut ours) = present.remove(&id) else {
-                let before = BTreeSet::from_iter(at_fork.iter().map(|before| before.mailbox));
+                let before: BTreeSet<_> = at_fork.iter().map(|before| before.mailbox).collect();
                 for filed in theirs.iter().filter(|saved| !before.contains(&saved.mailbox)) {
                     *plan.filed_and_deleted.entry(filed.mailbox).or_default() += 1;
                 }
@@ -268,7 +272,7 @@ impl Plan {
                     .find(|store| store.0 == operation && store.1 == flag)
                 {
                     Some((_, _, uids)) => uids.insert(here.record.uid),
-                    None => stores.push((operation, flag, UidSet::from_iter([here.record.uid]))),
+                    None => stores.push((operation, flag, [here.record.uid].into_iter().collect::<UidSet>())),
                 }
             }
         }
@@ -281,11 +285,10 @@ fn successors(at_fork: &[Instance], later: &mut Vec<Instance>) -> Vec<Option<Ins
     for instance in later.drain(..).rev() {
         by_mailbox.entry(instance.mailbox).or_default().push(instance);
     }
-    let unmoved = Vec::from_iter(
-        at_fork
-            .iter()
-            .map(|before| by_mailbox.get_mut(&before.mailbox)?.pop()),
-    );
+    let unmoved: Vec<_> = at_fork
+        .iter()
+        .map(|before| by_mailbox.get_mut(&before.mailbox)?.pop())
+        .collect();
     later.extend(by_mailbox.into_values().flatten());
     unmoved
         .into_iter()
@@ -332,7 +335,7 @@ fn deleted(rows: &MemoryRows) -> Result<Messages, StoreError> {
 fn deleted_since(at_fork: Option<&MemoryRows>, present: &MemoryRows) -> Result<Messages, StoreError> {
     let mut messages = deleted(present)?;
     if let Some(at_fork) = at_fork.filter(|_| !messages.is_empty()) {
-        let mut older = HashSet::<EmailId>::from_iter(emails(at_fork)?.into_keys());
+        let mut older: HashSet<EmailId> = emails(at_fork)?.into_keys().collect();
         older.extend(deleted(at_fork)?.iter().map(|(record, _)| record.email_id));
         messages.retain(|(record, _)| !older.contains(&record.email_id));
     }

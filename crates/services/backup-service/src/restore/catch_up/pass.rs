@@ -311,12 +311,11 @@ impl Restorer {
             }
         }
         let known = self.service.backups.agent()?.replicas.topology_cache().get();
-        let valid = Vec::from_iter(
-            known
-                .iter()
-                .flat_map(|known| known.api_tokens.values())
-                .map(|token| token.name.as_str()),
-        );
+        let valid: Vec<_> = known
+            .iter()
+            .flat_map(|known| known.api_tokens.values())
+            .map(|token| token.name.as_str())
+            .collect();
         if valid.is_empty() {
             report
                 .note("API tokens are not in the backup; create those that were added since the fork again");

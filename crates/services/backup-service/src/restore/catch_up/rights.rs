@@ -43,7 +43,9 @@ impl CatchUp<'_> {
             let here = target.counterparts.get(&saved.id);
             is_same.extend(here.map(|here| (here.name.clone(), !target.namesakes.contains(&saved.id))));
         }
-        for (key @ (mailbox, ..), Grant { to, .. }) in BTreeMap::from_iter(abandoned.iter().chain(&present)) {
+        for (key @ (mailbox, ..), Grant { to, .. }) in
+            abandoned.iter().chain(&present).collect::<BTreeMap<_, _>>()
+        {
             let rights_in = |grants: &Grants| {
                 grants
                     .get(key)

@@ -51,7 +51,7 @@ impl CatchUp<'_> {
             .last_state_of(self.history)
             .await;
         let damage = match &last {
-            Ok(last) => Vec::from_iter(last.damage().iter().map(ToString::to_string)),
+            Ok(last) => last.damage().iter().map(ToString::to_string).collect::<Vec<_>>(),
             Err(error) if error.is_loss() => vec![error.to_string()],
             Err(_) => return last.map(|_| None).map_err(store_error),
         };
@@ -78,7 +78,7 @@ impl CatchUp<'_> {
         origins.remove(&id);
         let earlier_accounts = own.as_ref().map(GroupState::accounts).unwrap_or_default();
         let has_own_fork = own.is_some();
-        let mut at_fork = Vec::from_iter(own);
+        let mut at_fork: Vec<_> = own.into_iter().collect();
         for origin in origins {
             at_fork.extend(self.state_at_fork(origin).await?);
         }

@@ -35,11 +35,11 @@ impl CatchUp<'_> {
             .ancestor
             .map(saved_settings)
             .transpose()?
-            .map(BTreeMap::from_iter);
+            .map(|settings| settings.into_iter().collect::<BTreeMap<_, _>>());
         let present = settings_of(&target.rows, target.id, &Counterparts::new())?;
         // Removals come last and in reverse, so that a script is deactivated before it is deleted.
-        let mut names = Vec::from_iter(abandoned.iter().map(|(name, _)| name.clone()));
-        let mut abandoned = BTreeMap::from_iter(abandoned);
+        let mut names: Vec<_> = abandoned.iter().map(|(name, _)| name.clone()).collect();
+        let mut abandoned: BTreeMap<_, _> = abandoned.into_iter().collect();
         names.extend(
             present
                 .iter()
@@ -47,7 +47,7 @@ impl CatchUp<'_> {
                 .map(|(name, _)| name.clone())
                 .filter(|name| !abandoned.contains_key(name)),
         );
-        let mut present = BTreeMap::from_iter(present);
+        let mut present: BTreeMap<_, _> = present.into_iter().collect();
         if let Some((rows, password)) = sides.ancestor.zip(
             at_fork
                 .as_ref()

@@ -76,12 +76,11 @@ impl Progress {
     }
 
     fn own<'a>(&self, email: &'a Email) -> Vec<&'a EmailCopy> {
-        Vec::from_iter(
-            email
-                .copies
-                .iter()
-                .filter(|copy| self.known.contains(&(copy.mailbox, copy.uid))),
-        )
+        email
+            .copies
+            .iter()
+            .filter(|copy| self.known.contains(&(copy.mailbox, copy.uid)))
+            .collect()
     }
 }
 
@@ -107,7 +106,7 @@ impl Edit {
         progress: &Progress,
     ) -> Result<Option<Next>, SetError> {
         let Self::Update { mailboxes, keywords } = self else {
-            return Ok(expunge(&Vec::from_iter(&email.copies)));
+            return Ok(expunge(&email.copies.iter().collect::<Vec<_>>()));
         };
         let own = progress.own(email);
         let done = progress.entered();
@@ -116,13 +115,12 @@ impl Edit {
             .copied()
             .partition(|copy| mailboxes.drops(&copy.mailbox));
         let staying = email.copies.iter().filter(|copy| !leaving.contains(copy));
-        let staying = BTreeSet::from_iter(staying.map(|copy| copy.mailbox));
-        let entering = Vec::from_iter(
-            mailboxes
-                .added
-                .difference(&staying)
-                .filter(|id| !done.contains(id)),
-        );
+        let staying: BTreeSet<_> = staying.map(|copy| copy.mailbox).collect();
+        let entering: Vec<_> = mailboxes
+            .added
+            .difference(&staying)
+            .filter(|id| !done.contains(id))
+            .collect();
         let count = staying.len() + entering.len();
         if count == 0 && !done.is_empty() {
             return Ok(None);
@@ -140,18 +138,17 @@ impl Edit {
         let changes = if entering.is_empty() { &kept } else { &own }
             .iter()
             .flat_map(|copy| {
-                let lacking = Vec::from_iter(
-                    wanted
-                        .iter()
-                        .filter(|keyword| !copy.keywords.contains(keyword))
-                        .cloned(),
-                );
-                let surplus = Vec::from_iter(
-                    copy.keywords
-                        .iter()
-                        .filter(|keyword| keywords.drops(keyword))
-                        .cloned(),
-                );
+                let lacking: Vec<_> = wanted
+                    .iter()
+                    .filter(|keyword| !copy.keywords.contains(keyword))
+                    .cloned()
+                    .collect();
+                let surplus: Vec<_> = copy
+                    .keywords
+                    .iter()
+                    .filter(|keyword| keywords.drops(keyword))
+                    .cloned()
+                    .collect();
                 let actions = [
                     (!lacking.is_empty()).then_some(Action::AddKeywords(lacking)),
                     (!surplus.is_empty()).then_some(Action::RemoveKeywords(surplus)),

@@ -86,7 +86,11 @@ impl Rounds {
         let mut modseq = snapshot.modseq;
         let mut has_advanced = false;
         for (step, emails) in self.plan(&snapshot.emails, &tree) {
-            let uids = BTreeSet::from_iter(emails.iter().flat_map(|(_, uids)| uids).copied())
+            let uids = emails
+                .iter()
+                .flat_map(|(_, uids)| uids)
+                .copied()
+                .collect::<BTreeSet<_>>()
                 .into_iter()
                 .collect();
             // Keywords do no harm on a message that has changed meanwhile, so other clients need not pause for them.
@@ -119,7 +123,7 @@ impl Rounds {
     }
 
     fn plan(&mut self, emails: &[Email], tree: &Tree) -> Steps {
-        let present = BTreeMap::from_iter(emails.iter().map(|email| (email.id, email)));
+        let present: BTreeMap<_, _> = emails.iter().map(|email| (email.id, email)).collect();
         let mut steps = Steps::new();
         for (id, edit) in self.open.clone() {
             let Some(email) = present.get(&id) else {
