@@ -47,7 +47,7 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
     health::wait(server.addresses().admin_socket.as_deref()).await;
     let password = account::password(&context.data)?;
     let router = connections::router(context, tls::Role::Storage, Some(&storage.node))?;
-    populate(&context.data, (&router, &router), &password).await?;
+    populate(&context.data, &router, &router, &password).await?;
     let authority = context.certificates.authority_path();
     let addresses = server.addresses();
     let pages = banner::Pages {
@@ -75,7 +75,8 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
 /// Creates the demo's account, and at the first start its mail and the customers. Returns whether this was the first.
 async fn populate(
     data: &DataDir,
-    (admin, delivery): (&AccountRouter, &AccountRouter),
+    admin: &AccountRouter,
+    delivery: &AccountRouter,
     password: &str,
 ) -> Result<bool, Failure> {
     let account = account::ensure(admin, password).await?;

@@ -158,7 +158,7 @@ pub(crate) async fn run(
             warn_of_zero(limits, console);
             let limits = (limits.given() > 0).then(|| changed(QuotaLimits::default(), limits));
             if let Some(path) = &file.file {
-                return account_file::add((path, file), limits, format, (service, console)).await;
+                return account_file::add(path, file, limits, format, service, console).await;
             }
             let address = address.clone();
             let account = AccountAdd {
@@ -170,7 +170,7 @@ pub(crate) async fn run(
             };
             add(account, format, service, console).await
         }
-        AccountCommand::List(arguments) => list_accounts(arguments, format, (service, console)).await,
+        AccountCommand::List(arguments) => list_accounts(arguments, format, service, console).await,
         AccountCommand::Show(argument) => {
             let info = service.account_show(&argument.account).await?;
             if info.account.is_team() {
@@ -191,34 +191,28 @@ pub(crate) async fn run(
         }
         AccountCommand::Allow(arguments) => login::allow(arguments, format, service, console).await,
         AccountCommand::AppPassword(command) => login::app_password(command, format, service, console).await,
-        AccountCommand::Suspend(argument) => {
-            suspend(&argument.account, true, format, (service, console)).await
-        }
-        AccountCommand::Resume(argument) => {
-            suspend(&argument.account, false, format, (service, console)).await
-        }
+        AccountCommand::Suspend(argument) => suspend(&argument.account, true, format, service, console).await,
+        AccountCommand::Resume(argument) => suspend(&argument.account, false, format, service, console).await,
         AccountCommand::Rename(arguments) => rename::run(arguments, format, service, console).await,
         AccountCommand::Remove {
             account,
             keep,
             consent,
-        } => remove(&account.account, (*keep, *consent), format, (service, console)).await,
+        } => remove(&account.account, *keep, *consent, format, service, console).await,
         AccountCommand::Purge { account, consent } => {
-            purge(&account.account, *consent, format, (service, console)).await
+            purge(&account.account, *consent, format, service, console).await
         }
-        AccountCommand::Restore(argument) => restore(&argument.account, format, (service, console)).await,
+        AccountCommand::Restore(argument) => restore(&argument.account, format, service, console).await,
         AccountCommand::Support(command) => support::run(command, format, service, console).await,
         AccountCommand::Migration(command) => migration::run(command, format, service, console).await,
     }
 }
 
-/// The service to call and the console to print to.
-type CommandContext<'a, 'b, 'c> = (&'a dyn Administration, &'b mut Console<'c>);
-
 async fn list_accounts(
     arguments: &AccountListArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let after = arguments.after;
     let limit = arguments.limit;
@@ -234,13 +228,14 @@ async fn list_accounts(
         None => service.account_list().await?,
     };
     let views = |info: &AccountInfo| vec![AccountView::from(info)];
-    list(accounts, views, (COLUMNS, row), (format, console)).await
+    list(accounts, views, COLUMNS, row, format, console).await
 }
 
 async fn restore(
     account: &AccountSelector,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let name = named(account);
     let restored = service.account_restore(account).await;
@@ -458,7 +453,8 @@ async fn suspend(
     account: &AccountSelector,
     suspended: bool,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     service.account_suspend(account, suspended).await?;
     let done = if suspended { "Suspended" } else { "Resumed" };
@@ -467,9 +463,11 @@ async fn suspend(
 
 async fn remove(
     account: &AccountSelector,
-    (keep, consent): (Option<Duration>, ConsentArguments),
+    keep: Option<Duration>,
+    consent: ConsentArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let name = named(account);
     let loss = format!(
@@ -500,7 +498,8 @@ async fn purge(
     account: &AccountSelector,
     consent: ConsentArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let name = named(account);
     let info = service.account_show(account).await?;

@@ -80,10 +80,12 @@ struct Totals {
 }
 
 pub(super) async fn add(
-    (path, arguments): (&Path, &FileArguments),
+    path: &Path,
+    arguments: &FileArguments,
     limits: Option<QuotaLimits>,
     format: Format,
-    (service, console): (&dyn Administration, &mut Console<'_>),
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let file = account_file::read(&read(path, console)?, &arguments.options())?;
     if let Some(encoding) = file.guessed {
@@ -100,7 +102,7 @@ pub(super) async fn add(
         )?;
     }
     let mut count = Totals::default();
-    let added = add_all(file.lines, limits, &mut count, (service, console)).await;
+    let added = add_all(file.lines, limits, &mut count, service, console).await;
     // Report partial results even after a failure.
     print(&mut count, format, console)?;
     added?;
@@ -119,7 +121,8 @@ async fn add_all(
     lines: Vec<Line>,
     limits: Option<QuotaLimits>,
     count: &mut Totals,
-    (service, console): (&dyn Administration, &mut Console<'_>),
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut progress = console.bars.then(|| Progress::begin("accounts", console));
     let mut left = vec![Part::default(); lines.len()];

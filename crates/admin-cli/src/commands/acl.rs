@@ -100,13 +100,14 @@ pub(crate) async fn run(
             let lists = accounts
                 .map_ok(|info| views(info, service))
                 .try_buffered(CONCURRENT_ACCOUNTS_MAX);
-            list(lists.boxed(), Vec::clone, (COLUMNS, row), (format, console)).await
+            list(lists.boxed(), Vec::clone, COLUMNS, row, format, console).await
         }
         AclCommand::Set { entry, rights, deny } => {
             let kind = if *deny { "negative rights" } else { "rights" };
             change(
                 entry,
-                ((!deny).then_some(*rights), deny.then_some(*rights)),
+                (!deny).then_some(*rights),
+                deny.then_some(*rights),
                 service,
             )
             .await?;
@@ -137,7 +138,7 @@ pub(crate) async fn run(
                     exit: Exit::Data,
                 });
             }
-            change(entry, (Some(Rights::NONE), Some(Rights::NONE)), service).await?;
+            change(entry, Some(Rights::NONE), Some(Rights::NONE), service).await?;
             confirm(
                 format,
                 console,
@@ -173,7 +174,8 @@ async fn stored(
 
 async fn change(
     entry: &EntryArguments,
-    (rights, denied): (Option<Rights>, Option<Rights>),
+    rights: Option<Rights>,
+    denied: Option<Rights>,
     service: &dyn Administration,
 ) -> Result<(), CliError> {
     let mailbox = entry.mailbox.clone();

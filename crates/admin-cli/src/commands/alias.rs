@@ -68,14 +68,14 @@ pub(crate) async fn run(
         } => {
             let aliases = service.domain_aliases(name, None, None).await;
             let aliases = aliases.map_err(|error| super::domain::explain(error, name))?;
-            list(aliases, AliasView::of_held, (COLUMNS, row), (format, console)).await
+            list(aliases, AliasView::of_held, COLUMNS, row, format, console).await
         }
         AliasCommand::List { account, .. } => {
             let accounts = match account {
                 Some(account) => futures::stream::iter([Ok(service.account_show(account).await?)]).boxed(),
                 None => service.account_list().await?,
             };
-            list(accounts, AliasView::each, (COLUMNS, row), (format, console)).await
+            list(accounts, AliasView::each, COLUMNS, row, format, console).await
         }
         AliasCommand::Remove { alias } => {
             service.alias_remove(alias).await?;

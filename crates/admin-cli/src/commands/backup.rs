@@ -264,7 +264,7 @@ fn list_clusters(list: &BackupList, console: &mut Console<'_>) -> Result<(), Cli
 
 fn group_value(group: &GroupBackups) -> Value {
     let span = |span: &(Timestamp, Timestamp)| {
-        let [since, until] = span_cells(*span);
+        let [since, until] = span_cells(span.0, span.1);
         json!({ "since": since, "until": until })
     };
     json!({
@@ -282,7 +282,7 @@ fn list_groups(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(),
     for group in groups {
         // There are earlier spans if some changes could not be backed up.
         let mut spans = spans_of(group);
-        let newest = spans.pop().map(span_cells);
+        let newest = spans.pop().map(|(since, until)| span_cells(since, until));
         let [since, until] = newest.unwrap_or_else(|| ["-", "-"].map(str::to_owned));
         table.push([
             group.group.0.to_string(),
@@ -300,8 +300,8 @@ fn list_groups(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(),
     let since = newest.iter().map(|(since, _)| *since).max();
     // An idle group writes nothing, so its last state also holds at later times.
     let until = newest.iter().map(|(_, until)| *until).max();
-    if let Some(span) = since.zip(until) {
-        let [since, until] = span_cells(span);
+    if let Some((since, until)) = since.zip(until) {
+        let [since, until] = span_cells(since, until);
         writeln!(
             console.output,
             "\nAll accounts can be restored to any point in time from {since} to {until}."
@@ -339,7 +339,7 @@ fn spans_of(group: &GroupBackups) -> Vec<(Timestamp, Timestamp)> {
 }
 
 /// Formats a span. Restoring to its end includes its last change.
-fn span_cells((since, until): (Timestamp, Timestamp)) -> [String; 2] {
+fn span_cells(since: Timestamp, until: Timestamp) -> [String; 2] {
     [restore_point(since), restore_point(until)]
 }
 
@@ -349,7 +349,7 @@ fn list_times(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(), 
     let states = groups.iter().flat_map(|group| &group.states);
     let mut rows: Vec<(Timestamp, String)> = spans
         .map(|span| {
-            let [_, until] = span_cells(*span);
+            let [_, until] = span_cells(span.0, span.1);
             (span.0, until)
         })
         .collect();

@@ -150,8 +150,10 @@ pub(crate) async fn run(
             let domains = service.domain_list().await?;
             return list_all(
                 domains.iter().map(DomainView::from),
-                (COLUMNS, row),
-                (format, console),
+                COLUMNS,
+                row,
+                format,
+                console,
             );
         }
         DomainCommand::Show(argument) => return show(&argument.domain, format, service, console).await,

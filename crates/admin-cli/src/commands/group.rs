@@ -144,7 +144,7 @@ pub(crate) async fn run(
         GroupCommand::CancelMoves => slots::cancel(format, service, console).await,
         GroupCommand::ShowTextIndex { group } => text_index::show(*group, format, services, console).await,
         GroupCommand::RebuildTextIndex { group, on } => {
-            text_index::rebuild((*group, on.as_deref()), format, services, console).await
+            text_index::rebuild(*group, on.as_deref(), format, services, console).await
         }
         GroupCommand::Move {
             group,
@@ -152,7 +152,7 @@ pub(crate) async fn run(
             to,
             force,
         } => {
-            begin_move(*group, (from, to), *force, service, console).await?;
+            begin_move(*group, from, to, *force, service, console).await?;
             let sentence = format!(
                 "Moving a replica of group {} from {from} to {to}; check progress with `facteur group \
                  show {0}`.",
@@ -216,7 +216,7 @@ fn list(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>) -
     Ok(table.finish()?)
 }
 
-fn role(snapshot: &ClusterSnapshot, (node, replica): (NodeId, ReplicaId)) -> &'static str {
+fn role(snapshot: &ClusterSnapshot, node: NodeId, replica: ReplicaId) -> &'static str {
     match snapshot.replica(node, replica) {
         Some(report) if report.leads => "leader",
         Some(report) if report.votes => "follower",
@@ -232,12 +232,12 @@ fn role(snapshot: &ClusterSnapshot, (node, replica): (NodeId, ReplicaId)) -> &'s
     }
 }
 
-fn replica_value(snapshot: &ClusterSnapshot, at: (NodeId, ReplicaId)) -> Value {
-    let report = snapshot.replica(at.0, at.1);
+fn replica_value(snapshot: &ClusterSnapshot, node: NodeId, replica: ReplicaId) -> Value {
+    let report = snapshot.replica(node, replica);
     json!({
-        "replica": at.1.0,
-        "node": snapshot.name(at.0),
-        "role": role(snapshot, at),
+        "replica": replica.0,
+        "node": snapshot.name(node),
+        "role": role(snapshot, node, replica),
         "term": report.map(|report| report.term),
         "last_index": report.and_then(|report| report.last_index),
         "committed_index": report.and_then(|report| report.committed_index),
@@ -257,7 +257,9 @@ fn show(
     let replicas = group.members().map(|(replica, node)| (node, replica));
     if format == Format::Json {
         let mut value = group_value(snapshot, id, group);
-        let replicas: Vec<Value> = replicas.map(|at| replica_value(snapshot, at)).collect();
+        let replicas: Vec<Value> = replicas
+            .map(|(node, replica)| replica_value(snapshot, node, replica))
+            .collect();
         if let Some(members) = value.as_object_mut() {
             members.insert("replicas".to_owned(), Value::Array(replicas));
         }
@@ -277,19 +279,19 @@ fn show(
     write_fields(console.output, &fields)?;
     writeln!(console.output)?;
     let mut table = TableWriter::begin(console.output, REPLICA_COLUMNS);
-    for at in replicas {
-        table.push(replica_row(snapshot, at))?;
+    for (node, replica) in replicas {
+        table.push(replica_row(snapshot, node, replica))?;
     }
     Ok(table.finish()?)
 }
 
-fn replica_row(snapshot: &ClusterSnapshot, at: (NodeId, ReplicaId)) -> [String; 9] {
-    let report = snapshot.replica(at.0, at.1);
+fn replica_row(snapshot: &ClusterSnapshot, node: NodeId, replica: ReplicaId) -> [String; 9] {
+    let report = snapshot.replica(node, replica);
     let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     [
-        at.1.0.to_string(),
-        snapshot.name(at.0),
-        role(snapshot, at).to_owned(),
+        replica.0.to_string(),
+        snapshot.name(node),
+        role(snapshot, node, replica).to_owned(),
         number(report.map(|report| report.term)),
         number(report.and_then(|report| report.last_index)),
         number(report.and_then(|report| report.committed_index)),
@@ -413,7 +415,8 @@ fn replica_error(node: &str, problem: &'static str, group: GroupId, exit: Exit) 
 
 async fn begin_move(
     group: GroupId,
-    (source, destination): (&str, &str),
+    source: &str,
+    destination: &str,
     force: ForceArguments,
     service: &dyn ClusterService,
     console: &mut Console<'_>,

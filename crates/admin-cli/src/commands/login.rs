@@ -116,7 +116,7 @@ pub(super) async fn app_password(
         AppPasswordCommand::List(argument) => {
             let info = service.account_show(&argument.account).await?;
             let views = info.app_passwords.iter().map(AppPasswordView::from);
-            list_all(views, (COLUMNS, row), (format, console))
+            list_all(views, COLUMNS, row, format, console)
         }
         AppPasswordCommand::Remove { account, name } => {
             service.app_password_remove(&account.account, name).await?;

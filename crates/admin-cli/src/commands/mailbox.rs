@@ -103,7 +103,7 @@ pub(crate) async fn run(
         MailboxCommand::List(argument) => {
             let tree = service.mailbox_list(&argument.account).await?;
             let views = tree.entries.iter().map(MailboxView::from);
-            list_all(views, (COLUMNS, row), (format, console))
+            list_all(views, COLUMNS, row, format, console)
         }
         MailboxCommand::Create {
             account,
@@ -112,7 +112,7 @@ pub(crate) async fn run(
         } => {
             let uses = special_use.iter().map(|name| name.special_use());
             let uses = SpecialUse(uses.fold(0, |bits, special_use| bits | special_use.0));
-            create((&account.account, name, uses), format, service, console).await
+            create(&account.account, name, uses, format, service, console).await
         }
         MailboxCommand::Delete {
             account,
@@ -143,7 +143,9 @@ fn row(mailbox: MailboxView) -> [String; 6] {
 }
 
 async fn create(
-    (account, name, uses): (&AccountSelector, &MailboxName, SpecialUse),
+    account: &AccountSelector,
+    name: &MailboxName,
+    uses: SpecialUse,
     format: Format,
     service: &dyn Administration,
     console: &mut Console<'_>,

@@ -142,17 +142,14 @@ pub(crate) async fn run(
             let id = named(&known(service).await?, &node.name)?;
             quorum::require(Disruption::Drain(id), *force, service, console).await?;
             quorum::submit(Command::SetNodeState(id, NodeState::Drained), *force, service).await?;
-            drain((id, &node.name), *wait, format, (service, console)).await
+            drain(id, &node.name, *wait, format, service, console).await
         }
         NodeCommand::Decommission(arguments) => decommission(arguments, format, service, console).await,
         NodeCommand::Replace { node, consent, force } => {
-            replace(&node.name, (*consent, *force), format, (service, console)).await
+            replace(&node.name, *consent, *force, format, service, console).await
         }
     }
 }
-
-/// The service to call and the console to print to.
-type CommandContext<'a, 'b, 'c> = (&'a dyn ClusterService, &'b mut Console<'c>);
 
 async fn print_join_instructions(
     service: &dyn ClusterService,
@@ -232,10 +229,12 @@ async fn uncordon(name: &str, service: &dyn ClusterService) -> Result<String, Cl
 }
 
 async fn drain(
-    (id, name): (NodeId, &str),
+    id: NodeId,
+    name: &str,
     wait: WaitArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     if wait.no_wait {
         return confirm(format, console, &format!("Draining {name}."));
@@ -251,7 +250,7 @@ async fn drain(
         let led: Vec<_> = led.collect();
         for (group, known) in &led {
             // Any voter can lead; a failed transfer is retried in the next round.
-            if let Some(to) = successor(&snapshot, **group, (known, id)) {
+            if let Some(to) = successor(&snapshot, **group, known, id) {
                 drop(service.transfer_leader(**group, to).await);
             }
         }
@@ -285,7 +284,7 @@ async fn drain(
 }
 
 /// Chooses the node that takes over a group's leadership.
-fn successor(snapshot: &ClusterSnapshot, id: GroupId, (group, from): (&Group, NodeId)) -> Option<NodeId> {
+fn successor(snapshot: &ClusterSnapshot, id: GroupId, group: &Group, from: NodeId) -> Option<NodeId> {
     let topology = &snapshot.topology;
     let preferred = topology
         .preferred_leaders()
@@ -350,7 +349,7 @@ async fn decommission(
         "Ctrl-C only stops the progress display; rerun the command to resume it and complete the removal \
          of {name}"
     )?;
-    await_empty(id, &begun, (service, console)).await?;
+    await_empty(id, &begun, service, console).await?;
     match service.submit(Command::ForgetNode(id)).await? {
         // A concurrent invocation may already have removed it.
         Ok(_) | Err(Rejection::NoSuchNode) => {}
@@ -383,7 +382,8 @@ async fn allow_rejoin(name: &str, service: &dyn ClusterService) -> Result<(), Cl
 async fn await_empty(
     id: NodeId,
     begun: &topology::CommandApplied,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut progress = Progress::begin("replicas moved", console);
     let mut reported = None;
@@ -439,9 +439,11 @@ fn replicas_left(snapshot: &ClusterSnapshot, id: NodeId) -> Vec<Part> {
 
 async fn replace(
     name: &str,
-    (consent, force): (ConsentArguments, ForceArguments),
+    consent: ConsentArguments,
+    force: ForceArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let topology = known(service).await?;
     let id = named(&topology, name)?;

@@ -132,7 +132,7 @@ pub(super) async fn follow(
             break;
         };
         let line = format!("{} of {}", human(bytes_done), human(bytes_total.max(bytes_done)));
-        if gauge.show((bytes_done, bytes_total), &line) {
+        if gauge.show(bytes_done, bytes_total, &line) {
             writeln!(console.errors, "{line}")?;
         }
     }

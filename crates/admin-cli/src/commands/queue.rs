@@ -145,7 +145,7 @@ pub(crate) async fn run(
             let found = find(queued, service).await?;
             let found = found.take(limit.unwrap_or(usize::MAX)).boxed();
             let views = |queued: &QueuedMail| vec![QueuedView::from(queued)];
-            list(found, views, (COLUMNS, row), (format, console)).await
+            list(found, views, COLUMNS, row, format, console).await
         }
         QueueCommand::Show { account, number } => {
             let one = QueuedArguments {
@@ -157,7 +157,7 @@ pub(crate) async fn run(
             let found = found.ok_or(StoreError::Rejected(Rejection::NoSuchMessage))?;
             show(QueuedView::from(&found), format, console)
         }
-        QueueCommand::Retry(queued) => change(queued, Change::Retry, format, (service, console)).await,
+        QueueCommand::Retry(queued) => change(queued, Change::Retry, format, service, console).await,
         QueueCommand::Remove {
             queued,
             report,
@@ -169,7 +169,7 @@ pub(crate) async fn run(
                 report: *report,
                 discard: *discard,
             };
-            change(queued, Change::Remove(removal), format, (service, console)).await
+            change(queued, Change::Remove(removal), format, service, console).await
         }
     }
 }
@@ -248,7 +248,8 @@ async fn change(
     queued: &QueuedArguments,
     change: Change,
     format: Format,
-    (service, console): (&dyn Administration, &mut Console<'_>),
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let found = find(queued, service).await?;
     let scheduled = AtomicUsize::new(0);

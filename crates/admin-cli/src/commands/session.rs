@@ -61,7 +61,7 @@ pub(crate) async fn run(
             let (sessions, nodes) =
                 futures::try_join!(service.session_list(account.as_ref()), service.status())?;
             let views = sessions.iter().map(SessionView::from);
-            list_all(views, (COLUMNS, row), (format, console))?;
+            list_all(views, COLUMNS, row, format, console)?;
             let members = known(services.cluster).await?.nodes.into_values();
             let expected = members
                 .filter(|node| node.state != NodeState::Lost)
@@ -70,7 +70,7 @@ pub(crate) async fn run(
             check_complete(silent, console)
         }
         SessionCommand::Kick { account, session } => {
-            kick((&account.account, *session), format, service, console).await
+            kick(&account.account, *session, format, service, console).await
         }
     }
 }
@@ -89,7 +89,8 @@ fn row(view: SessionView) -> [String; 8] {
 }
 
 async fn kick(
-    (account, session): (&AccountSelector, Option<SessionId>),
+    account: &AccountSelector,
+    session: Option<SessionId>,
     format: Format,
     service: &dyn Administration,
     console: &mut Console<'_>,

@@ -120,13 +120,13 @@ pub(crate) async fn run(
                 imapsieve: running.is_of_imapsieve(&view.name),
                 ..view
             });
-            list_all(views, (COLUMNS, row), (format, console))
+            list_all(views, COLUMNS, row, format, console)
         }
         ScriptCommand::Get(script) => {
             let content = service.script_get(account, &script.name).await?;
             show(&script.name, &content, format, console)
         }
-        ScriptCommand::Put(new) => put(account, new, format, (service, console)).await,
+        ScriptCommand::Put(new) => put(account, new, format, service, console).await,
         ScriptCommand::Activate(ScriptArguments { name, .. }) => {
             service.script_activate(account, Some(name.clone())).await?;
             confirm(format, console, &format!("Activated {name} for {owner}."))
@@ -196,7 +196,8 @@ async fn put(
     account: &AccountSelector,
     new: &PutScriptArguments,
     format: Format,
-    (service, console): (&dyn Administration, &mut Console<'_>),
+    service: &dyn Administration,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let name = &new.script.name;
     let owner = named(account);

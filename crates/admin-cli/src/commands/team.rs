@@ -155,8 +155,10 @@ pub(crate) async fn run(
             return list(
                 teams,
                 |info| vec![TeamView::from(info)],
-                (COLUMNS, row),
-                (format, console),
+                COLUMNS,
+                row,
+                format,
+                console,
             )
             .await;
         }

@@ -67,7 +67,7 @@ pub(crate) async fn show(
     let groups = topology.groups.iter();
     let groups = groups.filter(|(id, _)| **id != TOPOLOGY_GROUP && group.is_none_or(|group| group == **id));
     let rows: Vec<Row<'_>> = groups
-        .flat_map(|(id, known)| rows(&topology, (*id, known), &statuses))
+        .flat_map(|(id, known)| rows(&topology, *id, known, &statuses))
         .collect();
     if format == Format::Json {
         write_array(rows.iter().map(value), console)?;
@@ -94,7 +94,8 @@ fn check(topology: &Topology, id: GroupId) -> Result<&Group, CliError> {
 
 fn rows<'a>(
     topology: &Topology,
-    (id, group): (GroupId, &Group),
+    id: GroupId,
+    group: &Group,
     statuses: &'a [TextIndexStatus],
 ) -> Vec<Row<'a>> {
     let nodes = group.replicas.values().map(|node| name_of(topology, *node));
@@ -138,7 +139,8 @@ fn value(row: &Row<'_>) -> Value {
 }
 
 pub(crate) async fn rebuild(
-    (group, on): (GroupId, Option<&str>),
+    group: GroupId,
+    on: Option<&str>,
     format: Format,
     services: Services<'_>,
     console: &mut Console<'_>,

@@ -100,7 +100,7 @@ pub(crate) async fn run(
                 .map(|token| view(token, None))
                 .collect();
             views.sort_unstable_by_key(|view| view.name);
-            list_all(views, (COLUMNS, row), (format, console))
+            list_all(views, COLUMNS, row, format, console)
         }
         TokenCommand::Revoke { name } => {
             services

@@ -15,14 +15,13 @@ use crate::output::table::{Column, TableWriter};
 
 type Items<'a, T> = BoxStream<'a, Result<T, StoreError>>;
 
-/// The columns of a list and the function that formats a row.
-type Rows<V, const N: usize> = ([Column; N], fn(V) -> [String; N]);
-
 /// Prints an in-memory list.
 pub(crate) fn list_all<V: Serialize, const N: usize>(
     views: impl IntoIterator<Item = V>,
-    (columns, row): Rows<V, N>,
-    (format, console): (Format, &mut Console<'_>),
+    columns: [Column; N],
+    row: fn(V) -> [String; N],
+    format: Format,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     if format == Format::Json {
         return write_array(views, console);
@@ -50,13 +49,15 @@ pub(crate) fn write_array(
 pub(crate) async fn list<T, V: Serialize, const N: usize>(
     items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
-    rows: Rows<V, N>,
-    (format, console): (Format, &mut Console<'_>),
+    columns: [Column; N],
+    row: fn(V) -> [String; N],
+    format: Format,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut has_items = false;
     let items = items.inspect(|item| has_items |= item.is_ok()).boxed();
     let outcome = match format {
-        Format::Table => list_table(items, views, rows, console).await,
+        Format::Table => list_table(items, views, columns, row, console).await,
         Format::Json => list_array(items, views, console).await,
     };
     // An outage in the middle of a list leaves it incomplete, as a silent node does.
@@ -75,7 +76,8 @@ pub(crate) async fn list<T, V: Serialize, const N: usize>(
 async fn list_table<T, V, const N: usize>(
     mut items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
-    (columns, row): Rows<V, N>,
+    columns: [Column; N],
+    row: fn(V) -> [String; N],
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let mut table = TableWriter::begin(console.output, columns);
@@ -138,7 +140,7 @@ mod tests {
     async fn interrupted_list_prints_its_rows_and_fails() {
         for (format, expected) in [(Format::Table, "NUMBER\n7\n"), (Format::Json, "[\n  7\n")] {
             let items = futures::stream::iter([Ok(7), Err(StoreError::unavailable("no leader"))]).boxed();
-            let rows: Rows<u32, 1> = ([("NUMBER", Align::Left)], |number| [number.to_string()]);
+            let columns = [("NUMBER", Align::Left)];
             let mut output = Vec::new();
             let mut console = Console {
                 input: &mut io::empty(),
@@ -147,7 +149,15 @@ mod tests {
                 prompt: &mut TerminalPrompt,
                 bars: false,
             };
-            let listed = list(items, |number| vec![*number], rows, (format, &mut console)).await;
+            let listed = list(
+                items,
+                |number| vec![*number],
+                columns,
+                |number| [number.to_string()],
+                format,
+                &mut console,
+            )
+            .await;
             assert_eq!(listed.map_err(|error| error.exit()), Err(Exit::TemporaryFailure));
             assert_eq!(String::from_utf8_lossy(&output), expected);
         }

@@ -80,7 +80,7 @@ impl Progress {
         let measure = self.measure(remaining);
         let line = measure.line(self.noun);
         match &mut self.screen {
-            Screen::Bars(screen, bars) => draw(screen, bars, (&measure, line), remaining),
+            Screen::Bars(screen, bars) => draw(screen, bars, &measure, line, remaining),
             Screen::Lines { last_printed } => {
                 let now = Instant::now();
                 let due =
@@ -181,7 +181,7 @@ impl Gauge {
     }
 
     /// Updates the bar. Without a bar, returns whether the caller should print a line.
-    pub fn show(&mut self, (done, all): (u64, u64), line: &str) -> bool {
+    pub fn show(&mut self, done: u64, all: u64, line: &str) -> bool {
         if let Some(bar) = &self.bar {
             bar.set_length(all.max(1));
             bar.set_position(done);
@@ -214,7 +214,8 @@ impl Gauge {
 fn draw(
     screen: &MultiProgress,
     bars: &mut Vec<ProgressBar>,
-    (measure, line): (&Measure, String),
+    measure: &Measure,
+    line: String,
     remaining: &[Part],
 ) {
     let begun: Vec<&Part> = remaining.iter().filter(|part| part.begun).collect();
@@ -284,9 +285,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn lines_are_throttled_without_a_terminal() {
         let mut gauge = Gauge::begin(false);
-        assert!(!gauge.show((1, 2), "half"));
+        assert!(!gauge.show(1, 2, "half"));
         tokio::time::advance(LINE_INTERVAL).await;
-        assert!(gauge.show((1, 2), "half"));
-        assert!(!gauge.show((2, 2), "all"));
+        assert!(gauge.show(1, 2, "half"));
+        assert!(!gauge.show(2, 2, "all"));
     }
 }

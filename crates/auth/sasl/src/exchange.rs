@@ -439,7 +439,7 @@ impl Exchange {
         let app = if found.genuine { None } else { apps.next() };
         let genuine = found.genuine || app.is_some();
         let chosen: Candidate = app.unwrap_or((None, own));
-        let server = ScramServer::new(first, binding, (chosen, apps.collect()), &self.options.nonce);
+        let server = ScramServer::new(first, binding, chosen, apps.collect(), &self.options.nonce);
         let challenge = Step::Challenge(Bytes::copy_from_slice(server.challenge()));
         Ok((State::ScramProof(claim, server, genuine, suspect), challenge))
     }

@@ -69,7 +69,8 @@ impl Entry {
 
     /// Returns the result of a query that has found these entries, and perhaps more. Only an alias may belong to several users.
     pub(crate) fn of_all(
-        (mut found, has_more): (Vec<Self>, bool),
+        mut found: Vec<Self>,
+        has_more: bool,
         query: &IdentityQuery,
     ) -> Result<Option<Self>, IdentityError> {
         if found.len() <= 1 && !has_more {
@@ -194,7 +195,7 @@ mod tests {
     fn only_mail_for_an_alias_may_find_several_users() {
         let members = |query: &IdentityQuery, found: &[&str], has_more| {
             let found = found.iter().copied().map(entry).collect();
-            let shared = Entry::of_all((found, has_more), query).ok().flatten()?;
+            let shared = Entry::of_all(found, has_more, query).ok().flatten()?;
             let members: Vec<_> = shared.members.iter().map(Address::as_str).collect();
             Some((members.join(" "), shared.has_more_members))
         };

@@ -191,7 +191,7 @@ impl Source for LdapSource {
             .filter_map(|found| attributes::entry(found, &self.options))
             .collect();
         let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
-        Entry::of_all((entries, has_more), query)
+        Entry::of_all(entries, has_more, query)
     }
 
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {

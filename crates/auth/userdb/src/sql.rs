@@ -102,10 +102,7 @@ impl Source for SqlSource {
             .pool
             .run(|route| Box::pin(self.select(route, identity)))
             .await?;
-        Entry::of_all(
-            (rows.iter().map(entry).collect::<Result<_, _>>()?, false),
-            identity,
-        )
+        Entry::of_all(rows.iter().map(entry).collect::<Result<_, _>>()?, false, identity)
     }
 }
 

@@ -94,10 +94,9 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
         SiteUidls::Listed(_) => Some("Listed".to_owned()),
         computed => Some(format!("{computed:?}")),
     };
-    let more = (uidls, arguments.sieve.clone());
-    let logs_in = is_remote(&arguments.from, &more);
+    let logs_in = is_remote(&arguments.from, &uidls, arguments.sieve.as_ref());
     let list = AccountList::named(&arguments.accounts, &arguments.access, logs_in)?;
-    let mut site = site(&arguments.from, &arguments.access, more)?;
+    let mut site = site(&arguments.from, &arguments.access, uidls, arguments.sieve.clone())?;
     let own = commands::load(settings, None)?;
     let mut options = MoveOptions {
         only_new: arguments.only_new,
@@ -148,7 +147,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
     let logs_in = matches!(arguments.to, MailLocation::Imap(_));
     let named = (!arguments.all).then(|| AccountList::named(&arguments.accounts, &arguments.access, logs_in));
     let named = named.transpose()?;
-    let site = site(&arguments.to, &arguments.access, (SiteUidls::Discarded, None))?;
+    let site = site(&arguments.to, &arguments.access, SiteUidls::Discarded, None)?;
     let options = MoveOptions {
         only_new: arguments.only_new,
         follow_source: arguments.follow_source,
@@ -201,7 +200,7 @@ fn connected(
 }
 
 /// Returns whether the mail, the UIDLs or the scripts come from a server.
-fn is_remote(location: &MailLocation, (uidls, scripts): &(SiteUidls, Option<Url>)) -> bool {
+fn is_remote(location: &MailLocation, uidls: &SiteUidls, scripts: Option<&Url>) -> bool {
     matches!(location, MailLocation::Imap(_)) || matches!(uidls, SiteUidls::Listed(_)) || scripts.is_some()
 }
 
@@ -209,10 +208,10 @@ fn is_remote(location: &MailLocation, (uidls, scripts): &(SiteUidls, Option<Url>
 fn site(
     location: &MailLocation,
     access: &AccessArguments,
-    more: (SiteUidls, Option<Url>),
+    uidls: SiteUidls,
+    scripts: Option<Url>,
 ) -> Result<Site, Failure> {
-    let is_remote = is_remote(location, &more);
-    let (uidls, scripts) = more;
+    let is_remote = is_remote(location, &uidls, scripts.as_ref());
     let logins = [
         ("--master", access.master.is_some()),
         ("--password-file", access.password_file.is_some()),

@@ -32,7 +32,7 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
             if renew {
                 require_ca(&directory)?;
             }
-            issue(&directory, role, (&name, renew))
+            issue(&directory, role, &name, renew)
         }
         PkiCommand::Renew { directory } => renew::run(&ca_directory(arguments, directory)?),
         PkiCommand::Replace {
@@ -86,7 +86,8 @@ fn init(directory: &Path) -> Result<(), Failure> {
 fn issue(
     directory: &Path,
     holder: CertificateSubject,
-    (name, keeps_names): (&NodeName, bool),
+    name: &NodeName,
+    keeps_names: bool,
 ) -> Result<(), Failure> {
     let authority = open(directory)?;
     let stored = match holder {
@@ -170,13 +171,15 @@ mod tests {
         issue(
             &ca_directory,
             CertificateSubject::Process(identity.role),
-            (&identity.node, false),
+            &identity.node,
+            false,
         )
         .expect("issued");
         issue(
             &ca_directory,
             CertificateSubject::MailServer,
-            (&identity.node, false),
+            &identity.node,
+            false,
         )
         .expect("issued");
         for file in [

@@ -158,8 +158,10 @@ async fn write_all(
         }
         if let Err(error) = write_group(
             &storage.node,
-            (group, is_standby),
-            (&to, gaps.get(&group)),
+            group,
+            is_standby,
+            &to,
+            gaps.get(&group),
             salvage,
             &mut summary,
         )
@@ -174,8 +176,10 @@ async fn write_all(
 
 async fn write_group(
     node: &Node,
-    (group, is_standby): (GroupId, bool),
-    (to, gap): (&Path, Option<&consensus::LogGap>),
+    group: GroupId,
+    is_standby: bool,
+    to: &Path,
+    gap: Option<&consensus::LogGap>,
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
@@ -191,7 +195,8 @@ async fn write_group(
             node,
             &info,
             to,
-            (mode, salvage.since),
+            mode,
+            salvage.since,
             is_standby && salvage.since.is_some(),
         ))
         .await

@@ -109,7 +109,7 @@ impl<'a> Stage<'a> {
                 program: program.to_owned(),
                 ..owner_at(&format!("{network}.{photos}"))
             };
-            tally(HistoryKind::Login, actor, (first, last), first - last)
+            tally(HistoryKind::Login, actor, first, last, first - last)
         });
         self.set_quota(destination.account, QUOTA_BYTES, logins.into())
             .await?;
@@ -195,8 +195,8 @@ impl<'a> Stage<'a> {
             ..thief.clone()
         };
         let break_in = vec![
-            tally(HistoryKind::LoginFailed, stranger, (75, 27), 412).with_detail("wrong password"),
-            tally(HistoryKind::Login, thief.clone(), (26, 0), 9),
+            tally(HistoryKind::LoginFailed, stranger, 75, 27, 412).with_detail("wrong password"),
+            tally(HistoryKind::Login, thief.clone(), 26, 0, 9),
         ];
         self.set_quota(destination.account, 2 * QUOTA_BYTES, break_in)
             .await?;
@@ -232,7 +232,7 @@ impl<'a> Stage<'a> {
             .await?;
         let refused = HistoryItem {
             sender: "bookings@gallery.example".to_owned(),
-            ..tally(HistoryKind::OverQuota, Actor::default(), (49, 3), 6)
+            ..tally(HistoryKind::OverQuota, Actor::default(), 49, 3, 6)
         };
         self.set_quota(
             destination.account,
@@ -261,7 +261,7 @@ fn owner_at(address: &str) -> Actor {
 }
 
 /// Returns what has happened `count` times, between two numbers of hours ago.
-fn tally(kind: HistoryKind, actor: Actor, (first, last): (u64, u64), count: u64) -> HistoryItem {
+fn tally(kind: HistoryKind, actor: Actor, first: u64, last: u64, count: u64) -> HistoryItem {
     HistoryItem {
         time: hours_ago(first).0,
         until: hours_ago(last).0,

@@ -187,10 +187,10 @@ impl ClusterState {
                 let missed = needed.into_iter().find_map(|(voters, counting)| {
                     let obstacles = voters.iter().filter_map(|(node, replica)| {
                         let is_stopped = Some(*node) == stopped;
-                        let reason = self.absence((*id, group), *node, *replica);
+                        let reason = self.absence(*id, group, *node, *replica);
                         let reason = reason.or(is_stopped.then_some("is running and needed"));
                         let replica = replica.filter(|_| counting == Counting::UpToDate);
-                        let reason = reason.or_else(|| self.backlog(*id, (replica?, *node)))?;
+                        let reason = reason.or_else(|| self.backlog(*id, replica?, *node))?;
                         Some(format!("{} {reason}", self.name(*node)))
                     });
                     Some(obstacles.collect::<Vec<_>>())
@@ -292,7 +292,8 @@ impl ClusterState {
     /// Returns why a voter takes no part in its group.
     fn absence(
         &self,
-        (id, group): (GroupId, &Group),
+        id: GroupId,
+        group: &Group,
         node: NodeId,
         replica: Option<ReplicaId>,
     ) -> Option<&'static str> {
@@ -309,8 +310,8 @@ impl ClusterState {
     }
 
     /// Returns why a voter is not up to date.
-    fn backlog(&self, id: GroupId, replica: (ReplicaId, NodeId)) -> Option<&'static str> {
-        match self.voter(id, replica) {
+    fn backlog(&self, id: GroupId, replica: ReplicaId, node: NodeId) -> Option<&'static str> {
+        match self.voter(id, replica, node) {
             Voter::Behind => Some("is catching up"),
             Voter::LacksBodies(_) => Some("lacks message bodies"),
             Voter::Complete => None,

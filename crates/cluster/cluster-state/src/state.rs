@@ -79,7 +79,7 @@ impl ClusterState {
 
     /// Returns how many committed entries a replica has yet to apply; `None` if it or its leader does not report.
     #[must_use]
-    pub fn lag(&self, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Option<u64> {
+    pub fn lag(&self, group: GroupId, replica: ReplicaId, node: NodeId) -> Option<u64> {
         let committed = self.leader(group)?.1.committed_index?;
         Some(committed.saturating_sub(self.replica(node, replica)?.applied_index.unwrap_or(0)))
     }

@@ -37,7 +37,7 @@ pub struct Disagreement {
 impl ClusterState {
     /// Returns the state of a group's replica on a node.
     #[must_use]
-    pub fn voter(&self, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Voter {
+    pub fn voter(&self, group: GroupId, replica: ReplicaId, node: NodeId) -> Voter {
         // Earlier versions count missing bodies only on new replicas, and group 0 has none.
         let level = self.topology.nodes.get(&node).map(|node| node.feature_level_max);
         let counts_bodies = level >= Some(FeatureLevel::SAFEGUARDS) && group != GroupId(0);

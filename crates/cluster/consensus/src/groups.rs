@@ -178,19 +178,20 @@ impl<M: Machine> Groups<M> {
     /// As [`start`](Self::start).
     pub async fn recover(
         &self,
-        replica: (GroupId, ReplicaId),
+        group: GroupId,
+        replica: ReplicaId,
         machine: Arc<M>,
         policy: GapPolicy,
     ) -> Result<Option<LogGap>> {
         match self
             .parts
-            .recover(replica, Arc::clone(&machine) as _, policy)
+            .recover(group, replica, Arc::clone(&machine) as _, policy)
             .await
         {
-            Err(Error::DamagedTables { .. }) => self.parts.reset_tables(replica.1).await?,
+            Err(Error::DamagedTables { .. }) => self.parts.reset_tables(replica).await?,
             recovered => return recovered,
         }
-        self.parts.recover(replica, machine, policy).await
+        self.parts.recover(group, replica, machine, policy).await
     }
 
     /// Makes a stopped replica the only voter of its group by appending a membership entry to its log. The next start

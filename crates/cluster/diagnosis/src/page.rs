@@ -131,7 +131,7 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
         None => ("unknown", "unknown".to_owned()),
     };
     let replicas = || state.topology.replicas_on(id);
-    let lag = replicas().filter_map(|(group, replica)| state.lag(group, (replica, id)));
+    let lag = replicas().filter_map(|(group, replica)| state.lag(group, replica, id));
     let backup = process.map(|process| match process.last_backup {
         None => "off".to_owned(),
         Some(_) if state.leads(id) == 0 => UNKNOWN.to_owned(),
@@ -210,7 +210,7 @@ fn group_row(cluster: &Diagnosis, id: GroupId, group: &Group) -> [Html; 5] {
     });
     let lag = voters
         .iter()
-        .filter_map(|(replica, node)| state.lag(id, (*replica, *node)));
+        .filter_map(|(replica, node)| state.lag(id, *replica, *node));
     [
         text(id.0.to_string()),
         leader,

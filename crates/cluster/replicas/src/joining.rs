@@ -77,7 +77,8 @@ impl<'a> JoiningNode<'a> {
         name: &str,
         listed: Option<Placement>,
         has_only_seeds: bool,
-        (access, nodes): (&'a TopologyAccess, &'a dyn TopologyNodes),
+        access: &'a TopologyAccess,
+        nodes: &'a dyn TopologyNodes,
     ) -> Self {
         Self {
             name: name.to_owned(),

@@ -253,7 +253,7 @@ impl Content for StoredContent {
         plain: &InlineBlob,
         owner: (AccountId, &BodyKey),
     ) -> Result<InlineBlob, StoreError> {
-        encryption::encrypt_inline(plain, owner)
+        encryption::encrypt_inline(plain, owner.0, owner.1)
     }
 
     async fn encrypt(
@@ -262,7 +262,7 @@ impl Content for StoredContent {
         blob: BlobId,
         owner: (AccountId, &BodyKey),
     ) -> Result<BlobId, StoreError> {
-        self.store_encrypted(group, blob, owner).await
+        self.store_encrypted(group, blob, owner.0, owner.1).await
     }
 
     async fn decrypt(&self, group: GroupId, blob: BlobId) -> Result<BlobId, StoreError> {

@@ -101,7 +101,8 @@ impl Router {
             local: (positions, upload),
             remote,
             spooled: self.spool().keep(owner),
-            transports: (self.clone(), delivery),
+            router: self.clone(),
+            delivery,
         };
         upload.check()?;
         Ok(Box::new(upload))
@@ -111,9 +112,6 @@ impl Router {
 /// Recipients by backend, each with its index in the full recipient list.
 type RemoteRecipients = BTreeMap<BackendServer, Vec<(usize, Recipient)>>;
 
-/// The transports to local accounts and to backends.
-type Transports = (Router, Arc<dyn BackendDelivery>);
-
 /// A message with at least one recipient on a backend.
 struct SplitUpload {
     /// The local recipients' indexes in the full list, and their upload.
@@ -122,7 +120,10 @@ struct SplitUpload {
     /// Spooled for the backends, which need the sender before they accept a message. A failure defers only their
     /// recipients.
     spooled: Result<Spooled, StoreError>,
-    transports: Transports,
+    /// Reaches local accounts.
+    router: Router,
+    /// Reaches the backends.
+    delivery: Arc<dyn BackendDelivery>,
 }
 
 impl SplitUpload {
@@ -161,7 +162,8 @@ impl DeliveryUpload for SplitUpload {
             local: (positions, upload),
             remote,
             spooled,
-            transports,
+            router,
+            delivery,
         } = *self;
         let local = match upload {
             Ok(upload) => upload.deliver(envelope.clone()).await,
@@ -173,7 +175,7 @@ impl DeliveryUpload for SplitUpload {
         };
         let there = match spooled {
             Ok(spooled) => {
-                let relayed = stream::once(hand_on(transports, (remote, spooled), envelope));
+                let relayed = stream::once(hand_on(router, delivery, remote, spooled, envelope));
                 relayed.flat_map(stream::iter).boxed()
             }
             Err(error) => {
@@ -205,8 +207,10 @@ fn restore_indexes(
 
 /// Relays a message to each backend in turn.
 async fn hand_on(
-    (router, delivery): Transports,
-    (remote, mut spooled): (RemoteRecipients, Spooled),
+    router: Router,
+    delivery: Arc<dyn BackendDelivery>,
+    remote: RemoteRecipients,
+    mut spooled: Spooled,
     envelope: DeliveryEnvelope,
 ) -> Vec<(usize, DeliveryOutcome)> {
     let mut outcomes = Vec::new();

@@ -27,7 +27,7 @@ pub(crate) fn preview(message: MessageSource<'_>, nodes: &[Node]) -> String {
     for scope in [Scope::Fresh, Scope::All] {
         let mut budget = PREVIEW_SOURCE_BYTES_MAX;
         for (node, format) in &parts {
-            let text = first_words(message, (node, *format), scope, &mut budget);
+            let text = first_words(message, node, *format, scope, &mut budget);
             if !text.is_empty() {
                 return text;
             }
@@ -39,7 +39,8 @@ pub(crate) fn preview(message: MessageSource<'_>, nodes: &[Node]) -> String {
 /// Returns the preview of one part, and subtracts the bytes that it reads from `budget`.
 fn first_words(
     message: MessageSource<'_>,
-    (node, format): (&Node, Format),
+    node: &Node,
+    format: Format,
     scope: Scope,
     budget: &mut usize,
 ) -> String {

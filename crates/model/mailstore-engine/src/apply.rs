@@ -149,7 +149,7 @@ pub fn apply_in_group(
         return group_header::apply(rows, index, &entry.command);
     };
     if let Command::Rows(command) = &entry.command {
-        return slot_copy::apply(header, rows, index, (slot, command));
+        return slot_copy::apply(header, rows, index, slot, command);
     }
     if let Err(rejection) = group_header::check_change(header, slot)? {
         return Ok(Applied::without_events(Err(rejection)));
@@ -161,13 +161,13 @@ fn apply_to_subject(rows: &mut dyn Rows, index: u64, entry: &Entry) -> Result<Ap
     match (&entry.subject, &entry.command) {
         (Subject::Header, _) => Ok(Applied::without_events(Err(Rejection::SlotStep))),
         (Subject::Address(address), Command::Address(command)) => {
-            address::apply(rows, index, entry.time, (address, command))
+            address::apply(rows, index, entry.time, address, command)
         }
         (Subject::Address(_), _) => Ok(Applied::without_events(Err(Rejection::NoSuchAddress))),
         (Subject::Domain(_), Command::Domain(command)) => domain::apply(rows, index, entry.time, command),
         (Subject::Domain(_), _) => Ok(Applied::without_events(Err(DomainError::Missing.into()))),
         (Subject::Account(id), command) => {
-            let Some((applied, changes)) = apply_to_account(rows, index, entry, (*id, command))? else {
+            let Some((applied, changes)) = apply_to_account(rows, index, entry, *id, command)? else {
                 return Ok(Applied::without_events(Err(Rejection::NoSuchAccount)));
             };
             changes.write(rows)?;
@@ -181,12 +181,13 @@ fn apply_to_account(
     rows: &dyn Rows,
     index: u64,
     entry: &Entry,
-    (id, command): (AccountId, &Command),
+    id: AccountId,
+    command: &Command,
 ) -> Result<Option<(Applied, Changes)>, TableError> {
     let mut work = match (Workspace::load(rows)?, command) {
         (Some(work), _) => work,
         (None, Command::Account(AccountCommand::Create(account))) => {
-            account::workspace_for(rows, (id, account), entry.time)
+            account::workspace_for(rows, id, account, entry.time)
         }
         (
             None,
@@ -194,7 +195,7 @@ fn apply_to_account(
                 creates: Some(address),
                 ..
             })),
-        ) => account::workspace_for(rows, (id, &NewAccount::bare(address.clone())), entry.time),
+        ) => account::workspace_for(rows, id, &NewAccount::bare(address.clone()), entry.time),
         (None, _) => return Ok(None),
     };
     if index <= work.counters.index {
@@ -370,14 +371,14 @@ fn run_on_messages(work: &mut Workspace<'_>, command: &MessageCommand) -> Result
             uid,
             target,
             message,
-        } => replace::replace(work, (*mailbox, *uid), target, message),
+        } => replace::replace(work, *mailbox, *uid, target, message),
         MessageCommand::Copy {
             mailbox,
             uids,
             target,
             trash_allowance,
             requires_all,
-        } => copy_move::copy(work, (*mailbox, uids), target, *trash_allowance, *requires_all),
+        } => copy_move::copy(work, *mailbox, uids, target, *trash_allowance, *requires_all),
         MessageCommand::Move {
             mailbox,
             uids,

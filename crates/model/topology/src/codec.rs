@@ -127,11 +127,23 @@ impl From<&Topology> for proto::Directory {
             voters: topology.voters,
             next_node: topology.next_node.0,
             next_replica: topology.next_replica.0,
-            nodes: topology.nodes.iter().map(node).collect(),
-            groups: topology.groups.iter().map(group).collect(),
+            nodes: topology
+                .nodes
+                .iter()
+                .map(|(id, value)| node(*id, value))
+                .collect(),
+            groups: topology
+                .groups
+                .iter()
+                .map(|(id, value)| group(*id, value))
+                .collect(),
             slots: topology.slots.ranges().iter().map(slot_range).collect(),
             balancing: topology.balancing,
-            moves: topology.moves.iter().map(slot_move).collect(),
+            moves: topology
+                .moves
+                .iter()
+                .map(|(id, value)| slot_move(*id, value))
+                .collect(),
             lacks_scram: topology.lacks_scram,
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
@@ -148,7 +160,7 @@ impl From<&Topology> for proto::Directory {
     }
 }
 
-fn node((id, node): (&NodeId, &Node)) -> proto::Node {
+fn node(id: NodeId, node: &Node) -> proto::Node {
     proto::Node {
         id: id.0,
         name: node.name.clone(),
@@ -165,7 +177,7 @@ fn node((id, node): (&NodeId, &Node)) -> proto::Node {
     }
 }
 
-fn group((id, group): (&GroupId, &Group)) -> proto::Group {
+fn group(id: GroupId, group: &Group) -> proto::Group {
     let write = |replicas: &BTreeMap<ReplicaId, NodeId>| {
         let replicas = replicas.iter().map(|(replica, node)| proto::Replica {
             id: replica.0,
@@ -194,7 +206,7 @@ fn group((id, group): (&GroupId, &Group)) -> proto::Group {
     }
 }
 
-fn slot_move((id, moved): (&MoveId, &SlotMove)) -> proto::SlotMove {
+fn slot_move(id: MoveId, moved: &SlotMove) -> proto::SlotMove {
     use proto::slot_move::Fate;
     proto::SlotMove {
         id: id.0,
@@ -402,8 +414,10 @@ impl From<&Command> for proto::Command {
             Command::Layout(step) => Kind::Layout(layout::write_step(step)),
             Command::Backup(step) => Kind::Backup(backup_state::write_step(step)),
             Command::ChangeSites(change) => Kind::ChangeSites(change.into()),
-            Command::Reconcile(group, step) => Kind::Reconcile((*group, step).into()),
-            Command::ChangeStandbys(group, change) => Kind::ChangeStandbys((*group, *change).into()),
+            Command::Reconcile(group, step) => Kind::Reconcile(sites::reconciliation_step(*group, step)),
+            Command::ChangeStandbys(group, change) => {
+                Kind::ChangeStandbys(sites::standby_change(*group, *change))
+            }
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
                 issuer: issuer.0.to_vec().into(),

@@ -61,7 +61,7 @@ impl From<SlotBatch> for Command {
 #[must_use]
 pub fn plan_slots(topology: &Topology, request: &SlotMoveRequest) -> Vec<SlotBatch> {
     let mut given = match &request.choice {
-        SlotChoice::Share { from, count } => share(topology, request.to, (*from, *count)),
+        SlotChoice::Share { from, count } => share(topology, request.to, *from, *count),
         SlotChoice::These(slots) => holders(topology, request.to, |slot| slots.contains(slot)),
     };
     let total: usize = given.values().map(Vec::len).sum();
@@ -95,7 +95,8 @@ fn holders(topology: &Topology, to: GroupId, wanted: impl Fn(Slot) -> bool) -> B
 fn share(
     topology: &Topology,
     to: GroupId,
-    (from, count): (Option<GroupId>, Option<usize>),
+    from: Option<GroupId>,
+    count: Option<usize>,
 ) -> BTreeMap<GroupId, Vec<Slot>> {
     let gives = |slot| from.is_none_or(|from| topology.slots.group_of(slot) == from);
     let mut held = holders(topology, to, gives);

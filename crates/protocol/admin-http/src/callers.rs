@@ -158,10 +158,10 @@ impl Shared {
     async fn sign_on(&self, token: &str, origin: &Origin) -> Result<Login, Problem> {
         self.check_self_service()?;
         let logins = &self.self_service_logins;
-        let client = (logins.protocol, origin.client);
         let exchange = logins.begin(
             &self.connections,
-            client,
+            logins.protocol,
+            origin.client,
             &origin.protection,
             Mechanism::OAuthBearer,
         );
@@ -183,8 +183,13 @@ impl Shared {
         password: &[u8],
     ) -> Result<Login, Problem> {
         self.check_self_service()?;
-        let client = (logins.protocol, origin.client);
-        let exchange = logins.begin(&self.connections, client, &origin.protection, Mechanism::Plain);
+        let exchange = logins.begin(
+            &self.connections,
+            logins.protocol,
+            origin.client,
+            &origin.protection,
+            Mechanism::Plain,
+        );
         let admitted = exchange.password(user, password, None).await?.map_err(refusal)?;
         Ok(self.without_session(admitted.login).await)
     }

@@ -126,8 +126,7 @@ impl HttpServer {
             handshake_max: options.handshake_max,
             refusal: options.refusal,
         };
-        let Some(guest) = Box::pin(self.connections.receive((stream, peer), security, reception)).await?
-        else {
+        let Some(guest) = Box::pin(self.connections.receive(stream, peer, security, reception)).await? else {
             return Ok(());
         };
         let is_proxied = listener::contain(

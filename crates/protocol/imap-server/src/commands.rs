@@ -279,7 +279,7 @@ async fn dispatch_mailboxes(connection: &mut Connection, tag: &Tag, body: Comman
             identifier,
             action,
             rights,
-        } => Box::pin(acl::set_acl(connection, &mailbox, &identifier, (action, &rights))).await,
+        } => Box::pin(acl::set_acl(connection, &mailbox, &identifier, action, &rights)).await,
         CommandBody::DeleteAcl { mailbox, identifier } => {
             Box::pin(acl::delete_acl(connection, &mailbox, &identifier)).await
         }

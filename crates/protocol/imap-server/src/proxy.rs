@@ -170,7 +170,7 @@ impl Proxy {
             refusal: rejection_line,
         };
         let connections = &self.services.connections;
-        let received = connections.receive((Box::new(stream), Peer::Network(peer)), security, accept_options);
+        let received = connections.receive(Box::new(stream), Peer::Network(peer), security, accept_options);
         let Some(pre_auth) = Box::pin(received).await? else {
             return Ok(());
         };

@@ -166,7 +166,8 @@ impl<'a> Call<'a> {
     pub(crate) async fn annotate(
         &mut self,
         mailbox: Option<MailboxName>,
-        (entry, value): (&str, Option<String>),
+        entry: &str,
+        value: Option<String>,
         guard: Guard,
     ) -> Result<(), Failure> {
         let value = value.map(Into::into);

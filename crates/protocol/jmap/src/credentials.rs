@@ -89,7 +89,8 @@ impl Credentials {
             logins
                 .begin(
                     &service.connections,
-                    (logins.protocol, client),
+                    logins.protocol,
+                    client,
                     &protection,
                     mechanism,
                 )

@@ -10,7 +10,9 @@ const METHOD: &str = "Email/set";
 type MethodCall = (String, Arguments, String);
 
 /// Returns whether one of the calls only destroys one Email, and the other only creates one.
-pub(crate) fn is_pair((name, first, _): &MethodCall, (next_name, second, _): &MethodCall) -> bool {
+pub(crate) fn is_pair(call: &MethodCall, next_call: &MethodCall) -> bool {
+    let (name, first, _) = call;
+    let (next_name, second, _) = next_call;
     [name, next_name] == [METHOD; 2]
         && [first.len(), second.len()] == [2; 2]
         && first

@@ -56,7 +56,7 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
         ));
     }
     let mut memory = user.reservation();
-    let text = read_body(body, (REQUEST_BYTES_MAX, "maxSizeRequest"), &mut memory).await?;
+    let text = read_body(body, REQUEST_BYTES_MAX, "maxSizeRequest", &mut memory).await?;
     let turn = turn(&user.session.share.requests, "maxConcurrentRequests").await?;
     memory.grow(count_values(&text)? * VALUE_BYTES_MAX + text.len())?;
     let request = parse(&text)?;
@@ -109,8 +109,7 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
             id
         });
         let creates_emails = replacement::creates_emails(&name, &arguments);
-        for (name, mut response) in
-            Box::pin(run(&mut call, (&name, arguments), &method_responses, until)).await
+        for (name, mut response) in Box::pin(run(&mut call, &name, arguments, &method_responses, until)).await
         {
             call.keeps_drafts |= creates_emails && replacement::has_refusal(name, &response);
             let second = partner_id.clone().map(|id| {
@@ -138,7 +137,8 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
 /// Reads a body up to the size that a capability advertises.
 pub(crate) async fn read_body(
     body: Body,
-    (bytes_max, limit): (usize, &'static str),
+    bytes_max: usize,
+    limit: &'static str,
     memory: &mut Reservation,
 ) -> Result<Vec<u8>, Problem> {
     if axum::body::HttpBody::size_hint(&body).lower() > bytes_max as u64 {
@@ -232,7 +232,8 @@ pub fn check_request(text: &[u8], bytes_max: usize) -> Option<usize> {
 /// Runs one call in a trace of its own, and returns its responses.
 async fn run(
     call: &mut Call<'_>,
-    (name, arguments): (&str, Map<String, Value>),
+    name: &str,
+    arguments: Map<String, Value>,
     earlier: &[Invocation],
     until: Instant,
 ) -> Vec<(&'static str, Value)> {

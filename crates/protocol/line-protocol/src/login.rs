@@ -65,10 +65,15 @@ impl<S: Session> SessionIo<S> {
     /// Starts a login exchange for this connection.
     fn begin<'a>(&self, shared: &'a Shared, mechanism: Mechanism) -> Exchange<'a> {
         let connection = &self.connection;
-        let peer = (connection.protocol, connection.client);
         let logins = &shared.logins;
         let connections = &shared.connections;
-        logins.begin(connections, peer, &connection.protection, mechanism)
+        logins.begin(
+            connections,
+            connection.protocol,
+            connection.client,
+            &connection.protection,
+            mechanism,
+        )
     }
 
     /// Starts the session, or returns the reply for a failed login.

@@ -148,7 +148,7 @@ impl Service {
             handshake_max: timeouts.handshake_max.min(timeouts.before_login_max),
             refusal: descriptor.refusal,
         };
-        let received = shared.connections.receive((stream, peer), security, reception);
+        let received = shared.connections.receive(stream, peer, security, reception);
         if let Some(accepted) = Box::pin(received).await? {
             let connection = Connection::new(Arc::clone(shared), protocol, accepted);
             (descriptor.drive)(connection, deadline).await;

@@ -51,7 +51,8 @@ impl Connections {
     /// Fails if the handshake fails or there are too many connections.
     pub async fn receive(
         &self,
-        (stream, peer): (Box<dyn ByteStream>, Peer),
+        stream: Box<dyn ByteStream>,
+        peer: Peer,
         security: Security,
         accept_options: AcceptOptions<'_>,
     ) -> Result<Option<PreAuthConnection>, ServeError> {

@@ -122,7 +122,8 @@ impl Logins {
     pub fn begin<'a>(
         &'a self,
         connections: &'a Connections,
-        (protocol, client): (&'static str, Client),
+        protocol: &'static str,
+        client: Client,
         protection: &Protection,
         mechanism: Mechanism,
     ) -> Exchange<'a> {

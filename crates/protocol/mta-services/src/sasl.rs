@@ -156,7 +156,7 @@ impl AuthConnection<'_> {
             return Err(Failure::Refused(None, reason));
         };
         let initial = login.initial.map(decode).transpose()?;
-        let mut exchange = logins.begin(connections, (PROTOCOL, client), &protection, mechanism);
+        let mut exchange = logins.begin(connections, PROTOCOL, client, &protection, mechanism);
         self.login = login.id;
         let verdict = exchange.run(initial, self).await?;
         match verdict {

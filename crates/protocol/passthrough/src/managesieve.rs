@@ -12,7 +12,8 @@ use crate::options::BackendTlsMode;
 /// Logs a user in.
 pub(crate) async fn log_in(
     stream: Box<dyn ByteStream>,
-    (host, tls): (&str, &MailClient),
+    host: &str,
+    tls: &MailClient,
     credentials: &BackendLogin,
 ) -> Result<BackendConnection, BackendError> {
     let tls_parameters = TlsParameters {

@@ -141,7 +141,7 @@ impl TcpBackendConnector {
         };
         let session = match visitor.protocol {
             "pop3" => pop3::log_in(stream, &tls_parameters, &credentials, visitor.address).await?,
-            "managesieve" => managesieve::log_in(stream, (tls_parameters.host, tls), &credentials).await?,
+            "managesieve" => managesieve::log_in(stream, tls_parameters.host, tls, &credentials).await?,
             _ => imap::log_in(stream, &tls_parameters, &credentials, visitor.address).await?,
         };
         self.metrics.count(visitor.protocol, Outcome::Taken);

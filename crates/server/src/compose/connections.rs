@@ -106,7 +106,8 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
 pub fn follow(
     context: &ProcessContext,
     role: Role,
-    (router, local): (&Router, Option<&Node>),
+    router: &Router,
+    local: Option<&Node>,
     mut known: TopologyReceiver,
 ) -> Result<impl Future<Output = ()> + Send + use<>, Failure> {
     let networked = context.topology.is_networked();

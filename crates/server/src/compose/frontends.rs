@@ -81,12 +81,12 @@ impl Frontends {
         frontends.certificates = Some(Arc::clone(&certificates));
         if context.has_role(Role::Lmtp) {
             let backends = clients.backend_mail.clone().map(|relay| relay as _);
-            let router = frontends.router(context, (tls::Role::Lmtp, backends), access, metrics)?;
+            let router = frontends.router(context, tls::Role::Lmtp, backends, access, metrics)?;
             frontends.lookups = Some(lookup_service(context, router.clone(), metrics));
             frontends.lmtp = Some(lmtp_role(context, router, metrics, &certificates));
         }
         if context.has_role(Role::Proxy) {
-            let router = frontends.router(context, (tls::Role::Proxy, None), access, metrics)?;
+            let router = frontends.router(context, tls::Role::Proxy, None, access, metrics)?;
             let users = LoginServices {
                 context,
                 router: Arc::new(Router::clone(&router)),
@@ -115,7 +115,8 @@ impl Frontends {
     fn router(
         &mut self,
         context: &ProcessContext,
-        (role, backends): (tls::Role, Option<Arc<dyn BackendDelivery>>),
+        role: tls::Role,
+        backends: Option<Arc<dyn BackendDelivery>>,
         access: &StorageAccess<'_>,
         metrics: Option<&Metrics>,
     ) -> Result<AccountRouter, Failure> {
@@ -133,7 +134,7 @@ impl Frontends {
             None => router,
         };
         let topology_watchers =
-            connections::follow(context, role, (&router, access.local), access.known.clone())?;
+            connections::follow(context, role, &router, access.local, access.known.clone())?;
         self.topology_watchers.push(Box::pin(topology_watchers));
         self.routers.push(Router::clone(&router));
         Ok(router)
@@ -157,22 +158,23 @@ impl Frontends {
             tasks.spawn_until_stopped(watcher);
         }
         if let Some((proxy, certificates)) = &self.imap {
-            for (socket, security) in with_tls_mode((listeners.imap, listeners.imaps), certificates) {
+            for (socket, security) in with_tls_mode(listeners.imap, listeners.imaps, certificates) {
                 let proxy = proxy.clone();
                 tasks.spawn_accept_loop(socket, |listener| async move {
                     proxy.serve_listener(listener, security).await;
                 });
             }
         }
-        serve_line_protocol(self.pop3.as_ref(), (listeners.pop3, listeners.pop3s), tasks);
+        serve_line_protocol(self.pop3.as_ref(), listeners.pop3, listeners.pop3s, tasks);
         // ManageSieve has no implicit TLS port: clients would wait there for a greeting.
         serve_line_protocol(
             self.managesieve.as_ref(),
-            (listeners.managesieve, Vec::new()),
+            listeners.managesieve,
+            Vec::new(),
             tasks,
         );
-        serve_http(self.autoconfig.as_ref(), (listeners.http, listeners.https), tasks);
-        serve_http(self.jmap.as_ref(), (listeners.jmap, listeners.jmaps), tasks);
+        serve_http(self.autoconfig.as_ref(), listeners.http, listeners.https, tasks);
+        serve_http(self.jmap.as_ref(), listeners.jmap, listeners.jmaps, tasks);
         if let Some(lmtp) = self.lmtp.clone() {
             listeners.lmtp.serve(tasks, move |listener| {
                 let lmtp = lmtp.clone();
@@ -218,13 +220,14 @@ impl Frontends {
 /// Spawns a service's accept loops on STARTTLS and implicit TLS sockets.
 fn serve_line_protocol(
     service: Option<&(Service, Arc<MailServer>)>,
-    sockets: (Vec<Socket>, Vec<Socket>),
+    plain: Vec<Socket>,
+    secured: Vec<Socket>,
     tasks: &mut Tasks,
 ) {
     let Some((service, certificates)) = service else {
         return;
     };
-    for (socket, security) in with_tls_mode(sockets, certificates) {
+    for (socket, security) in with_tls_mode(plain, secured, certificates) {
         let service = service.clone();
         tasks.spawn_accept_loop(socket, |listener| async move {
             service.serve_listener(listener, security).await;
@@ -235,14 +238,15 @@ fn serve_line_protocol(
 /// Spawns the accept loops of an HTTP service, on sockets without and with TLS.
 fn serve_http(
     service: Option<&(HttpServer, Arc<MailServer>)>,
-    (plain, secured): (Vec<Socket>, Vec<Socket>),
+    plain: Vec<Socket>,
+    secured: Vec<Socket>,
     tasks: &mut Tasks,
 ) {
     let Some((server, certificates)) = service else {
         return;
     };
     let plain = plain.into_iter().map(|socket| (socket, Security::Plain));
-    for (socket, security) in plain.chain(with_tls_mode((Vec::new(), secured), certificates)) {
+    for (socket, security) in plain.chain(with_tls_mode(Vec::new(), secured, certificates)) {
         let server = server.clone();
         tasks.spawn_accept_loop(socket, |listener| async move {
             server.serve_listener(listener, security).await;
@@ -252,7 +256,8 @@ fn serve_http(
 
 /// Pairs each socket with its TLS mode: STARTTLS for the first list, implicit TLS for the second.
 fn with_tls_mode(
-    (plain, secured): (Vec<Socket>, Vec<Socket>),
+    plain: Vec<Socket>,
+    secured: Vec<Socket>,
     certificates: &Arc<MailServer>,
 ) -> impl Iterator<Item = (Socket, Security)> {
     let starttls = move |socket| (socket, Security::StartTls(Arc::clone(certificates)));

@@ -59,7 +59,7 @@ pub async fn start(
             let report = |reason: &str| progress.set_blocker(Some(reason));
             let cluster = context.address_book.cluster();
             let heard = cluster.clone();
-            let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, (access, nodes))
+            let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, access, nodes)
                 .reporting_to(&report)
                 .with_signs(disk.is_some(), move || heard.has_heard_of_one())
                 .replacing_lost_disk(context.settings.cluster.replace_lost_volume && host::pod().is_some());

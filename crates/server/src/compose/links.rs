@@ -31,7 +31,8 @@ impl LinkWatcher {
             let mut obsolete = std::mem::take(&mut watched);
             for node in self.nodes() {
                 let task = obsolete.remove(&node).unwrap_or_else(|| {
-                    [self.clone().watch(node.clone())]
+                    let (name, address) = node.clone();
+                    [self.clone().watch(name, address)]
                         .into_iter()
                         .collect::<JoinSet<_>>()
                 });
@@ -63,21 +64,21 @@ impl LinkWatcher {
             .collect()
     }
 
-    fn dialer(&self, (name, address): (String, String)) -> Option<(String, Dialer)> {
+    fn dialer(&self, name: String, address: String) -> Option<(String, Dialer)> {
         self.clients
             .dialer(Some(&name), &address)
             .map(|dialer| (name, dialer))
     }
 
-    async fn watch(self, node: (String, String)) {
-        let Some((name, dialer)) = self.dialer(node) else {
+    async fn watch(self, name: String, address: String) {
+        let Some((name, dialer)) = self.dialer(name, address) else {
             return;
         };
         let relays = || {
             self.nodes()
                 .into_iter()
                 .filter(|(other, _)| *other != name)
-                .filter_map(|other| self.dialer(other))
+                .filter_map(|(other, address)| self.dialer(other, address))
                 .collect()
         };
         self.links.watch(&name, dialer, &relays).await;

@@ -100,8 +100,14 @@ impl Server {
         };
         let restart = RestartCheck::new(launch.clone(), &context, Arc::clone(&topology_clients));
         tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
-        let parts = (storage.as_ref(), &clients);
-        let own = OwnReport::new(&context, parts, listening, restart, metrics.clone())?;
+        let own = OwnReport::new(
+            &context,
+            storage.as_ref(),
+            &clients,
+            listening,
+            restart,
+            metrics.clone(),
+        )?;
         let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
         if let Some(storage) = &storage {
             fencing::consult(&context, storage, &access).await?;

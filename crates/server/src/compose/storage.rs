@@ -130,7 +130,7 @@ impl Storage {
             sieve::filter(&context.settings, &context.host),
             Arc::clone(&scripts),
         );
-        let parts = node_parts(context, clients, &replicas, &content, (events, filter))?;
+        let parts = node_parts(context, clients, &replicas, &content, events, filter)?;
         let node = Node::new(node_options, parts);
         super::webhook::enable(&node, clients, &context.settings);
         match backups {
@@ -301,7 +301,8 @@ fn node_parts(
     clients: &Clients,
     replicas: &Replicas,
     content: &StoredContent,
-    (events, filter): (NodeEvents, SieveFilter),
+    events: NodeEvents,
+    filter: SieveFilter,
 ) -> Result<NodeParts, Failure> {
     let secret = context.certificates.keys()?;
     let (signer, keys) = secret.tokens()?;
@@ -356,7 +357,7 @@ fn open_text_indexes(context: &ProcessContext) -> Result<TextIndexes, Failure> {
     let name = directory.file_name().unwrap_or_default();
     let path = disk_path(TextIndexes::DIRECTORY).join(&name.to_string_lossy());
     let path = path.or_exit(Exit::Software, "full-text indexes")?;
-    Ok(TextIndexes::encrypted(directory, (context.data.disk(), path)))
+    Ok(TextIndexes::encrypted(directory, context.data.disk(), path))
 }
 
 /// Returns the free space below which new mail is rejected, for each file system of the data directory.

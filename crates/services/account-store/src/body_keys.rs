@@ -40,7 +40,7 @@ impl AccountStore {
                 return self.upload(group, size).await;
             };
             self.check_capacity(group, size).await?;
-            match self.current_body_key((group, account), lifetime).await {
+            match self.current_body_key(group, account, lifetime).await {
                 Ok(Some(key)) => self.content_store().begin_encrypted(group, size, (account, key)),
                 // The account is moving, or accepts no mail. The command deals with that.
                 Ok(None) | Err(StoreError::Rejected(_) | StoreError::WrongGroup { .. }) => {
@@ -69,7 +69,7 @@ impl AccountStore {
         if stored.is_empty() || self.feature_level() < FeatureLevel::SCRIPTS {
             return Ok(());
         }
-        let Some(key) = self.current_body_key((group, *account), lifetime).await? else {
+        let Some(key) = self.current_body_key(group, *account, lifetime).await? else {
             return Ok(());
         };
         let content = self.content_store();
@@ -96,7 +96,8 @@ impl AccountStore {
     /// mail; the command itself is then rejected.
     async fn current_body_key(
         &self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         lifetime: Duration,
     ) -> Result<Option<BodyKey>, StoreError> {
         let newest = || self.read_account(account, |rows| Ok(read::body_keys(rows)?.pop()));

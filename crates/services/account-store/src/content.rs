@@ -101,9 +101,9 @@ impl AccountStore {
                     Some(_) => continue,
                     None => {}
                 }
-                let mut fetched = self.fetch_missing(owner, blob).await;
+                let mut fetched = self.fetch_missing(owner.0, owner.1, blob).await;
                 if is_search {
-                    fetched = self.examined((owner, blob), fetched).await;
+                    fetched = self.examined(owner, blob, fetched).await;
                 }
                 let fetched = match fetched {
                     Err(StoreError::Rejected(Rejection::ContentLost)) => {
@@ -131,7 +131,8 @@ impl AccountStore {
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
-        (offset, length): (u32, u32),
+        offset: u32,
+        length: u32,
     ) -> BoxFuture<'_, Result<Bytes, StoreError>> {
         Box::pin(async move {
             // The time to fetch a body that is missing here is no wait for this disk.
@@ -186,7 +187,7 @@ pub struct GroupContent {
 }
 
 impl GroupContent {
-    fn new(store: &AccountStore, (group, account): (GroupId, AccountId)) -> Self {
+    fn new(store: &AccountStore, group: GroupId, account: AccountId) -> Self {
         Self {
             store: store.clone(),
             group,
@@ -202,9 +203,10 @@ impl GroupContent {
 
     /// Creates a reader for which the bodies that these attempts have found lost are empty.
     pub(crate) fn after(store: &AccountStore, owner: (GroupId, AccountId), attempts: &Attempts) -> Self {
+        let (group, account) = owner;
         Self {
             lost: Arc::clone(&attempts.lost),
-            ..Self::new(store, owner)
+            ..Self::new(store, group, account)
         }
     }
 
@@ -216,9 +218,10 @@ impl GroupContent {
     /// Creates a reader for a scan over all messages, which no client waits for. It fetches nothing.
     #[must_use]
     pub fn for_scan(store: &AccountStore, owner: (GroupId, AccountId)) -> Self {
+        let (group, account) = owner;
         Self {
             is_interactive: false,
-            ..Self::new(store, owner)
+            ..Self::new(store, group, account)
         }
     }
 
@@ -233,7 +236,8 @@ impl GroupContent {
     /// Returns the bytes that a blob's id is the hash of.
     pub fn read_as_stored(&self, blob: BlobId) -> Result<Bytes, StoreError> {
         self.track_missing(
-            (blob, None),
+            blob,
+            None,
             self.store.content_store().read_as_stored(self.group, blob),
         )
     }
@@ -246,7 +250,7 @@ impl GroupContent {
         // Fetching reports why the rows are unreadable.
         let packs = self
             .packs
-            .get_or_init(|| self.store.pack_map((self.group, self.account)).ok());
+            .get_or_init(|| self.store.pack_map(self.group, self.account).ok());
         let place = packs.as_ref().and_then(|packs| packs.find(blob));
         let summaries = match place.map(|place| (place, self.packed_summary(place))) {
             Some((_, Ok(summary))) if SummaryRef::parse(&summary).is_ok() => return Ok(summary),
@@ -258,7 +262,7 @@ impl GroupContent {
             Some(_) => self.store.content_store().read(self.group, blob, 0, u32::MAX),
             None => local,
         };
-        let summary = Summary::of(&self.track_missing((blob, summaries), message)?);
+        let summary = Summary::of(&self.track_missing(blob, summaries, message)?);
         let summary =
             summary.map_err(|error| StoreError::Internal(format!("failed to summarize message: {error}")))?;
         Ok(summary.into_bytes().into())
@@ -289,7 +293,8 @@ impl GroupContent {
 
     fn track_missing(
         &self,
-        (blob, summaries): (BlobId, Option<BlobId>),
+        blob: BlobId,
+        summaries: Option<BlobId>,
         read: Result<Bytes, StoreError>,
     ) -> Result<Bytes, StoreError> {
         if read == Err(StoreError::ContentUnavailable) {
@@ -318,7 +323,7 @@ impl ContentReader for GroupContent {
 
     fn read(&self, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let read = self.store.content_store().read(self.group, blob, offset, length);
-        self.track_missing((blob, None), read)
+        self.track_missing(blob, None, read)
     }
 }
 

@@ -115,7 +115,8 @@ impl AccountStore {
     /// [`Rejection::ContentLost`] if it is lost, and the given error while it may return.
     pub async fn examined(
         &self,
-        (owner, blob): (Owner, BlobId),
+        owner: Owner,
+        blob: BlobId,
         fetched: Result<Fetched, StoreError>,
     ) -> Result<Fetched, StoreError> {
         let may_be_lost = match &fetched {

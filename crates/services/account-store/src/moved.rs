@@ -17,7 +17,8 @@ impl AccountStore {
     /// that responds has it. Only the group that the account has left last is asked.
     pub fn fetch_uploaded(
         &self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
@@ -67,7 +68,7 @@ impl AccountStore {
         }
         if adopted == Err(StoreError::ContentUnavailable)
             && let Subject::Account(account) = subject
-            && self.store_offloaded_again((group, *account), blob).await?
+            && self.store_offloaded_again(group, *account, blob).await?
         {
             return Ok(());
         }

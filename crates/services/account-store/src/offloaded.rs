@@ -62,19 +62,20 @@ impl AccountStore {
     /// [`StoreError::ContentUnavailable`] only if it is not offloaded, and no reachable replica has it.
     pub fn fetch_missing(
         &self,
-        owner: (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> BoxFuture<'_, Result<Fetched, StoreError>> {
         Box::pin(async move {
-            if let Ok(Some(place)) = self.place_of(owner, blob).await {
+            if let Ok(Some(place)) = self.place_of(group, account, blob).await {
                 return self
-                    .recall(owner.1, blob, &place)
+                    .recall(account, blob, &place)
                     .await
                     .map(|()| Fetched::FromBucket);
             }
-            match self.content_store().repair(owner.0, blob).await {
+            match self.content_store().repair(group, blob).await {
                 // It may have been offloaded meanwhile.
-                Err(_) if self.fetch_offloaded(owner, blob).await? => Ok(Fetched::FromBucket),
+                Err(_) if self.fetch_offloaded(group, account, blob).await? => Ok(Fetched::FromBucket),
                 repaired => repaired.map(|()| Fetched::FromReplica),
             }
         })
@@ -86,11 +87,12 @@ impl AccountStore {
     /// If the bucket or the rows cannot be read.
     pub async fn fetch_offloaded(
         &self,
-        owner: (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> Result<bool, StoreError> {
-        match self.place_of(owner, blob).await? {
-            Some(place) => self.recall(owner.1, blob, &place).await.map(|()| true),
+        match self.place_of(group, account, blob).await? {
+            Some(place) => self.recall(account, blob, &place).await.map(|()| true),
             None => Ok(false),
         }
     }
@@ -101,12 +103,13 @@ impl AccountStore {
     /// [`StoreError::ContentUnavailable`] if only its object fails, and others if the bucket or the rows cannot be read.
     pub fn read_offloaded(
         &self,
-        owner: (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> BoxFuture<'_, Result<Option<Bytes>, StoreError>> {
         Box::pin(async move {
-            match self.place_of(owner, blob).await? {
-                Some(place) => match self.read_body(owner.1, blob, &place).await {
+            match self.place_of(group, account, blob).await? {
+                Some(place) => match self.read_body(account, blob, &place).await {
                     Ok(body) => Ok(Some(body)),
                     Err(ReadFailure::Object) => Err(StoreError::ContentUnavailable),
                     Err(ReadFailure::Bucket) => Err(StoreError::OffloadUnavailable),
@@ -123,17 +126,17 @@ impl AccountStore {
     /// If the bucket cannot be read, and those of an upload.
     pub fn store_offloaded_again(
         &self,
-        owner: (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> BoxFuture<'_, Result<bool, StoreError>> {
         Box::pin(async move {
-            let Some(place) = self.place_of(owner, blob).await? else {
+            let Some(place) = self.place_of(group, account, blob).await? else {
                 return Ok(false);
             };
             let content = self.content_store();
-            let group = owner.0;
             if !content.has(group, blob) {
-                self.recall(owner.1, blob, &place).await?;
+                self.recall(account, blob, &place).await?;
             }
             match content.adopt(group, blob, group).await {
                 Err(StoreError::ContentUnavailable) => Err(StoreError::OffloadUnavailable),
@@ -152,7 +155,7 @@ impl AccountStore {
             return Ok(());
         }
         let blobs = self
-            .offloaded_among((group, account), entry.command.new_blobs())
+            .offloaded_among(group, account, entry.command.new_blobs())
             .await?;
         if blobs.is_empty() {
             return Ok(());
@@ -174,8 +177,13 @@ impl AccountStore {
     ///
     /// # Errors
     /// If the rows cannot be read.
-    pub async fn is_offloaded(&self, owner: (GroupId, AccountId), blob: BlobId) -> Result<bool, StoreError> {
-        Ok(self.place_of(owner, blob).await?.is_some())
+    pub async fn is_offloaded(
+        &self,
+        group: GroupId,
+        account: AccountId,
+        blob: BlobId,
+    ) -> Result<bool, StoreError> {
+        Ok(self.place_of(group, account, blob).await?.is_some())
     }
 
     /// Reads ahead for readers that go through a pack in order. Never returns, and is cancel-safe.

@@ -108,10 +108,7 @@ impl PackMaps {
 
 impl AccountStore {
     /// Returns the map of an account as this replica knows it. A replica sweeps no body before its own rows show the pack. Blocks.
-    pub(crate) fn pack_map(
-        &self,
-        (group, account): (GroupId, AccountId),
-    ) -> Result<Arc<PackMap>, StoreError> {
+    pub(crate) fn pack_map(&self, group: GroupId, account: AccountId) -> Result<Arc<PackMap>, StoreError> {
         let mut map = Ok(Arc::default());
         let mut query = |rows: &dyn ReadRows| map = self.pack_maps().of(account, rows);
         self.replication()
@@ -123,7 +120,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// If the rows cannot be read.
-    pub async fn has_packs(&self, (group, account): (GroupId, AccountId)) -> Result<bool, StoreError> {
+    pub async fn has_packs(&self, group: GroupId, account: AccountId) -> Result<bool, StoreError> {
         let has_packs = |rows: &dyn ReadRows| Ok(read::pack_counters(rows)?.version > 0);
         self.query_local(CallCost::Short, group, Subject::Account(account), has_packs)
             .await
@@ -132,10 +129,11 @@ impl AccountStore {
     /// Returns those of some bodies that are offloaded.
     pub(crate) async fn offloaded_among(
         &self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         mut blobs: Vec<BlobId>,
     ) -> Result<Vec<BlobId>, StoreError> {
-        if blobs.is_empty() || !self.has_packs((group, account)).await? {
+        if blobs.is_empty() || !self.has_packs(group, account).await? {
             return Ok(Vec::new());
         }
         let store = self.clone();
@@ -151,7 +149,8 @@ impl AccountStore {
     /// Returns where a body is, if it is offloaded.
     pub(crate) async fn place_of(
         &self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blob: BlobId,
     ) -> Result<Option<Place>, StoreError> {
         let store = self.clone();

@@ -59,7 +59,8 @@ impl Tokens {
     pub fn mint(
         &self,
         info: &SessionInfo,
-        (entitlement, submits): (&Entitlement, bool),
+        entitlement: &Entitlement,
+        submits: bool,
         now: Timestamp,
     ) -> Bytes {
         let claims = SessionClaims::new(info.account, info.session, &info.proxy, now);
@@ -183,7 +184,7 @@ mod tests {
             actor: info.account,
             owner: info.account,
             session: info.session,
-            token: tokens.mint(&info, (&entitlement, false), NOW),
+            token: tokens.mint(&info, &entitlement, false, NOW),
             presenter: "proxy-1".into(),
             program: None,
         }

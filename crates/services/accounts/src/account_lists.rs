@@ -30,8 +30,8 @@ impl AccountLists for AccountRouter {
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
         match &query.order {
-            ListOrder::Address(prefix) => self.page_by_address(name, (prefix, &[]), query).await,
-            ListOrder::Containing(parts) => self.page_by_address(name, ("", parts), query).await,
+            ListOrder::Address(prefix) => self.page_by_address(name, prefix, &[], query).await,
+            ListOrder::Containing(parts) => self.page_by_address(name, "", parts, query).await,
             ListOrder::Ranked(ranking) => self.page_by_rank(name, *ranking, query).await,
         }
     }
@@ -90,7 +90,8 @@ impl AccountRouter {
     async fn page_by_address(
         &self,
         name: &DomainName,
-        (prefix, parts): (&str, &[String]),
+        prefix: &str,
+        parts: &[String],
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
         // No account has this ID.

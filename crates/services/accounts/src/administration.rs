@@ -99,7 +99,10 @@ impl Administration for AccountRouter {
             }
         };
         match accounts {
-            Some(accounts) => self.create_exclusively(accounts, new, login_rules, backend).await,
+            Some((account, displaced)) => {
+                self.create_exclusively(account, displaced, new, login_rules, backend)
+                    .await
+            }
             None => self.complete_creation(addition, new, login_rules, backend).await,
         }
     }

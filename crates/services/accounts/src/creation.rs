@@ -18,7 +18,8 @@ impl AccountRouter {
     /// Creates `account` in place of the unfinished creation `displaced`, if any. `first` is applied before it becomes reachable.
     pub(crate) async fn create_exclusively(
         &self,
-        (account, displaced): (AccountId, Option<AccountId>),
+        account: AccountId,
+        displaced: Option<AccountId>,
         new: NewAccount,
         login_rules: LoginRules,
         first: Option<AccountCommand>,

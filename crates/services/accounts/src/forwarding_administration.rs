@@ -28,7 +28,7 @@ impl ForwardingAdministration for AccountRouter {
         if targets.is_empty() {
             return Err(ForwardingError::NoTargets.into());
         }
-        self.check_targets((None, &address), &targets, TEAM_TARGETS_MAX)
+        self.check_targets(None, &address, &targets, TEAM_TARGETS_MAX)
             .await?;
         self.claim_domain(&address).await?;
         let targets = Box::pin(self.bind_targets(&address, &targets)).await?;
@@ -69,7 +69,7 @@ impl ForwardingAdministration for AccountRouter {
             self.check_owner_may_send(&info)?;
         }
         Box::pin(self.check_owner_reaches(&info, &targets)).await?;
-        self.check_targets((Some(own.id), &own.address), &targets, FORWARD_TARGETS_MAX)
+        self.check_targets(Some(own.id), &own.address, &targets, FORWARD_TARGETS_MAX)
             .await?;
         let targets = Box::pin(self.bind_targets(&own.address, &targets)).await?;
         self.change_forwarding(
@@ -125,7 +125,7 @@ impl AccountRouter {
         targets_max: usize,
     ) -> Result<TargetChange<Target>, StoreError> {
         let owner = &info.account;
-        self.check_targets((Some(owner.id), &owner.address), &change.added, targets_max)
+        self.check_targets(Some(owner.id), &owner.address, &change.added, targets_max)
             .await?;
         let added = Box::pin(self.bind_targets(&owner.address, &change.added)).await?;
         let removed = if change.replaces {

@@ -53,7 +53,7 @@ impl Import for AccountRouter {
         messages: Vec<MessageWithContent>,
     ) -> Result<ImportReply, StoreError> {
         let account = self.select(account).await?;
-        self.import_batches((account, mailbox), None, messages, Vec::new())
+        self.import_batches(account, mailbox, None, messages, Vec::new())
             .await
     }
 
@@ -154,7 +154,7 @@ impl Import for AccountRouter {
                 imported(self.propose(Subject::Account(account), command).await?)
             }
             Err((origin, mailbox, messages)) => {
-                self.import_batches((account, mailbox), Some(&origin), messages, Vec::new())
+                self.import_batches(account, mailbox, Some(&origin), messages, Vec::new())
                     .await
             }
         }
@@ -172,7 +172,7 @@ impl AccountRouter {
         Box::pin(async move {
             let account = self.select(account).await?;
             let (messages, identities) = messages.into_iter().unzip();
-            self.import_batches((account, mailbox), None, messages, identities)
+            self.import_batches(account, mailbox, None, messages, identities)
                 .await
         })
     }
@@ -180,7 +180,8 @@ impl AccountRouter {
     /// Imports any number of messages. A tracked import has an origin. A message without an identity at its index gets a new one.
     async fn import_batches(
         &self,
-        (account, mailbox): (AccountId, MailboxId),
+        account: AccountId,
+        mailbox: MailboxId,
         origin: Option<&ImportOrigin>,
         messages: Vec<MessageWithContent>,
         identities: Vec<Option<MessageIdentity>>,
@@ -202,7 +203,7 @@ impl AccountRouter {
         };
         let batches = in_batches(messages).into_iter().map(identified);
         let added: Vec<_> = batches
-            .map(|batch| self.import_batch((account, mailbox), origin, batch))
+            .map(|batch| self.import_batch(account, mailbox, origin, batch))
             .collect();
         let replies = stream::iter(added).buffered(concurrency);
         let replies: Vec<ImportReply> = replies.try_collect().await?;
@@ -213,7 +214,8 @@ impl AccountRouter {
     /// Imports messages with a single command.
     async fn import_batch(
         &self,
-        (account, mailbox): (AccountId, MailboxId),
+        account: AccountId,
+        mailbox: MailboxId,
         origin: Option<&ImportOrigin>,
         batch: Vec<(MessageWithContent, Option<MessageIdentity>)>,
     ) -> Result<ImportReply, StoreError> {

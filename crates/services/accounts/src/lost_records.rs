@@ -27,9 +27,7 @@ impl AccountRouter {
         let mut taken = None;
         for (address, state) in addresses_of(info) {
             if !lost.contains(&self.group_at(address.slot())) {
-                taken = taken.or(self
-                    .restore_record(info.account.id, (address, state), lost)
-                    .await?);
+                taken = taken.or(self.restore_record(info.account.id, address, state, lost).await?);
             }
         }
         if lost.is_empty() {
@@ -57,7 +55,8 @@ impl AccountRouter {
     async fn restore_record(
         &self,
         account: AccountId,
-        (address, state): (&Address, AddressState),
+        address: &Address,
+        state: AddressState,
         lost: &BTreeSet<GroupId>,
     ) -> Result<Option<(Address, AccountId)>, StoreError> {
         let stored = self.at_leader(address.slot(), |node| async move {

@@ -86,7 +86,7 @@ impl AccountRouter {
             let deadline = Instant::now() + LOOKUP_TIME_MAX;
             let lookups: Vec<_> = targets
                 .iter()
-                .map(|target| async move { (target, self.look_up_until(deadline, (owner, 0), target).await) })
+                .map(|target| async move { (target, self.look_up_until(deadline, owner, 0, target).await) })
                 .collect();
             let mut found: Vec<_> = stream::iter(lookups)
                 .buffer_unordered(CONCURRENT_CALLS_MAX)
@@ -109,7 +109,7 @@ impl AccountRouter {
 
     /// Returns whether the mail of a team address would go anywhere.
     pub async fn has_live_target(&self, team: &Account, targets: &BoundTargets) -> bool {
-        self.any_live(Instant::now() + LOOKUP_TIME_MAX, (team, 0), targets)
+        self.any_live(Instant::now() + LOOKUP_TIME_MAX, team, 0, targets)
             .await
     }
 
@@ -214,12 +214,13 @@ impl AccountRouter {
     fn any_live<'a>(
         &'a self,
         deadline: Instant,
-        owner: (&'a Account, u8),
+        owner: &'a Account,
+        depth: u8,
         targets: &'a BoundTargets,
     ) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             for target in targets {
-                if self.look_up_until(deadline, owner, target).await.reach != Reach::Nobody {
+                if self.look_up_until(deadline, owner, depth, target).await.reach != Reach::Nobody {
                     return true;
                 }
             }
@@ -231,13 +232,14 @@ impl AccountRouter {
     async fn look_up_until(
         &self,
         deadline: Instant,
-        (owner, depth): (&Account, u8),
+        owner: &Account,
+        depth: u8,
         target: &Target,
     ) -> FoundTarget {
         let lookup = async {
             let mut target = target.clone();
             let reach = match Box::pin(self.update_target(owner, &mut target)).await? {
-                Holder::Account(info, _) => self.reach_of(deadline, (&info, depth)).await?,
+                Holder::Account(info, _) => self.reach_of(deadline, &info, depth).await?,
                 Holder::CatchAll(id) => match self.existing_account(id).await? {
                     Some(info) if !is_removed(&info.account) => Reach::Account(id),
                     Some(_) | None => Reach::Nobody,
@@ -345,11 +347,7 @@ impl AccountRouter {
         Ok(self.existing_account(account).await?.filter(is_restored))
     }
 
-    async fn reach_of(
-        &self,
-        deadline: Instant,
-        (info, depth): (&AccountInfo, u8),
-    ) -> Result<Reach, StoreError> {
+    async fn reach_of(&self, deadline: Instant, info: &AccountInfo, depth: u8) -> Result<Reach, StoreError> {
         let account = &info.account;
         if is_removed(account) {
             return Ok(Reach::Nobody);
@@ -357,8 +355,7 @@ impl AccountRouter {
         self.mark_as_target(account).await;
         if account.is_team() {
             let targets = &info.forwarding.forward.targets;
-            let is_live =
-                depth >= NESTING_MAX || self.any_live(deadline, (account, depth + 1), targets).await;
+            let is_live = depth >= NESTING_MAX || self.any_live(deadline, account, depth + 1, targets).await;
             return Ok(if is_live {
                 Reach::Account(account.id)
             } else {

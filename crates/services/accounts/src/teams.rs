@@ -40,7 +40,7 @@ impl AccountRouter {
         if is_from_source {
             self.deferral().check_address(&address)?;
         }
-        let accounts = match self.prepare_creation(&address).await? {
+        let (account, displaced) = match self.prepare_creation(&address).await? {
             AccountCreation::New(account) => (account, None),
             AccountCreation::Resumed(earlier) => (self.new_account_id(&address, None), Some(earlier)),
         };
@@ -51,7 +51,8 @@ impl AccountRouter {
             is_from_source,
         });
         self.create_exclusively(
-            accounts,
+            account,
+            displaced,
             NewAccount::bare(address),
             LoginRules::default(),
             Some(team),
@@ -119,7 +120,8 @@ impl AccountRouter {
     /// still close a circle, which delivery then breaks.
     pub(crate) async fn check_targets(
         &self,
-        (own, address): (Option<AccountId>, &Address),
+        own: Option<AccountId>,
+        address: &Address,
         targets: &Targets,
         targets_max: usize,
     ) -> Result<(), StoreError> {
@@ -127,7 +129,7 @@ impl AccountRouter {
             return Err(ForwardingError::TooManyTargets.into());
         }
         let targets = targets.iter().cloned().map(Target::from).collect();
-        self.check_no_circle((own, Some(address)), targets).await
+        self.check_no_circle(own, Some(address), targets).await
     }
 
     /// Returns whether a stored target of an account leads back to it.
@@ -135,7 +137,7 @@ impl AccountRouter {
     /// # Errors
     /// If a target cannot be looked up.
     pub async fn has_circle(&self, owner: &Account, targets: BoundTargets) -> Result<bool, StoreError> {
-        match self.check_no_circle((Some(owner.id), None), targets).await {
+        match self.check_no_circle(Some(owner.id), None, targets).await {
             Err(StoreError::Rejected(Rejection::Forwarding(error))) => Ok(error == ForwardingError::Circular),
             checked => checked.map(|()| false),
         }
@@ -143,7 +145,8 @@ impl AccountRouter {
 
     async fn check_no_circle(
         &self,
-        owner: (Option<AccountId>, Option<&Address>),
+        own: Option<AccountId>,
+        address: Option<&Address>,
         mut open: BoundTargets,
     ) -> Result<(), StoreError> {
         let mut seen = BTreeSet::new();
@@ -154,7 +157,7 @@ impl AccountRouter {
             }
             let steps: Vec<_> = open
                 .into_iter()
-                .map(|target| self.follow_target(target, owner))
+                .map(|target| self.follow_target(target, own, address))
                 .collect();
             let mut steps = stream::iter(steps).buffer_unordered(CONCURRENT_CALLS_MAX);
             open = BoundTargets::new();
@@ -169,7 +172,8 @@ impl AccountRouter {
     async fn follow_target(
         &self,
         target: Target,
-        (own, address): (Option<AccountId>, Option<&Address>),
+        own: Option<AccountId>,
+        address: Option<&Address>,
     ) -> Result<BoundTargets, StoreError> {
         let reached = match target.binding {
             Binding::Account { id, .. } => Reached::Account(id),

@@ -117,7 +117,7 @@ impl Authenticator {
         let submits = has_extended_claims && self.options.submission_users.contains(&info.address);
         self.store
             .tokens()
-            .mint(info, (&entitlement, submits), self.store.steady_now())
+            .mint(info, &entitlement, submits, self.store.steady_now())
     }
 
     /// Returns the account of a session. A passthrough user may have none.

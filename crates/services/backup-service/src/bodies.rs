@@ -25,7 +25,8 @@ impl NodeBackups {
     /// Returns bodies of an account as they were stored; `None` for those that the backup lacks, and for all without a backup.
     pub fn bodies<'a>(
         &'a self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
         Box::pin(async move {
@@ -57,7 +58,8 @@ impl NodeBackups {
     /// Reads bodies of an account back from the backup, and saves those again that it lacks. Returns the ones that it still lacks.
     pub fn secure<'a>(
         &'a self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>> {
         Box::pin(async move {

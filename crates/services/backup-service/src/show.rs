@@ -85,7 +85,8 @@ pub(crate) fn messages_of(
 
 /// Returns the content of an account's messages, with `None` for lost ones.
 pub(crate) async fn bodies_of(
-    (rows, group): (&MemoryRows, &GroupState),
+    rows: &MemoryRows,
+    group: &GroupState,
     messages: &[(MessageRecord, MessageState)],
 ) -> Result<Vec<Option<Bytes>>, StoreError> {
     let keys = read::body_keys(rows)?;
@@ -103,7 +104,7 @@ async fn described(
     let earlier = messages.len().saturating_sub(LISTED_MESSAGES_MAX);
     let mut described = Vec::new();
     for messages in messages.get(earlier..).unwrap_or_default().chunks(READ_AT_ONCE) {
-        let bodies = bodies_of((rows, group), messages).await?;
+        let bodies = bodies_of(rows, group, messages).await?;
         for ((record, _), body) in messages.iter().zip(bodies) {
             // A lost message is listed without sender and subject.
             let body = body.unwrap_or_default();

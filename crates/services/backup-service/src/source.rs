@@ -70,7 +70,7 @@ impl GroupSource<'_> {
     /// Reads a body that is missing here from its pack, or else from another replica.
     async fn fetch_body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {
         let store = &self.agent.store;
-        match store.read_offloaded((self.group, account), blob).await {
+        match store.read_offloaded(self.group, account, blob).await {
             Ok(Some(body)) => return Ok(body),
             Err(error) if !is_not_here(&error) => return Err(error),
             Ok(None) | Err(_) => {}

@@ -98,14 +98,14 @@ impl LogArchive {
             if end.is_some_and(|(at, time)| takeovers.is_current(line, at, time)) {
                 files.check_log_end(line, None, source).await?;
             }
-            if let Some(end) = end
-                && source.entries(end.0, 1).await?.is_some()
+            if let Some((at, time)) = end
+                && source.entries(at, 1).await?.is_some()
             {
                 return Ok(Self {
                     predecessor: writer_of(&files, line, last).await?,
                     moved_in: moved_in(source).await?,
                     lacking_bodies: files.lacking_bodies(line).await?,
-                    ..Self::new(files, line, end, last_run)
+                    ..Self::new(files, line, at, time, last_run)
                 });
             }
         }
@@ -129,13 +129,14 @@ impl LogArchive {
             id: u32::from_be_bytes([a, b, c, d]),
         };
         let at = source.position().await?;
-        Ok(Self::new(files, line, (at, now), None))
+        Ok(Self::new(files, line, at, now, None))
     }
 
     fn new(
         files: GroupFiles,
         line: Timeline,
-        (at, time): (Position, Timestamp),
+        at: Position,
+        time: Timestamp,
         last_run: Option<RunName>,
     ) -> Self {
         Self {

@@ -138,7 +138,7 @@ impl GroupFiles {
         if name.is_gap() {
             return Err(Error::Missing { object: path });
         }
-        let (_, frames) = file::read((self.key(), Kind::Log), &path, self.get(&path).await?)?;
+        let (_, frames) = file::read(self.key(), Kind::Log, &path, self.get(&path).await?)?;
         let mut segment = Segment::default();
         for frame in frames {
             let frame = WireEntries::decode(frame).map_err(|_| Error::damaged(&path, "entries"))?;

@@ -21,7 +21,11 @@ use crate::run::Run;
 use crate::state::{AccountState, Accounts, GroupState, StateQuery};
 
 /// A run, and the reader of its group.
-type GroupRun = (Arc<GroupReader>, Timeline, RunName);
+struct GroupRun {
+    reader: Arc<GroupReader>,
+    line: Timeline,
+    name: RunName,
+}
 
 impl GroupFiles {
     /// Returns the group's state at a point in time, or `None` if nothing was backed up by then.
@@ -93,7 +97,7 @@ impl Repository {
         let mut candidates = Vec::new();
         for reader in readers {
             let mut runs = runs_before(std::slice::from_ref(reader), at).into_iter();
-            let newest = match runs.find(|(_, _, run)| run.is_complete) {
+            let newest = match runs.find(|run| run.name.is_complete) {
                 Some(newest) => readable(&newest).await?,
                 None => None,
             };
@@ -151,7 +155,7 @@ impl Repository {
         };
         for run in runs {
             if readable(&run).await?.is_some_and(|run| run.account(id).is_some())
-                && let Some(state) = state_with(&run.0, id, Some(run.2.ended)).await?
+                && let Some(state) = state_with(&run.reader, id, Some(run.name.ended)).await?
                 && let Some(mut found) = state.account(id).await?
             {
                 // A newer state may exist in the unreadable files.
@@ -190,7 +194,7 @@ impl Repository {
         let mut seen = Vec::new();
         for runs in runs_before(&self.readers().await?, at).chunks(REQUESTS_MAX) {
             let reads: Vec<_> = runs.iter().map(readable).collect();
-            for ((_, _, name), run) in runs.iter().zip(try_join_all(reads).await?) {
+            for (GroupRun { name, .. }, run) in runs.iter().zip(try_join_all(reads).await?) {
                 let accounts = run.unwrap_or_default().accounts.into_iter();
                 let owners = accounts.filter(|account| account.address == *address);
                 seen.extend(owners.map(|account| (name.ended, account.id)));
@@ -256,16 +260,20 @@ fn runs_before(readers: &[Arc<GroupReader>], at: Option<Timestamp>) -> Vec<Group
             .runs()
             .into_iter()
             .filter(|(_, run)| at.is_none_or(|at| run.ended <= at));
-        runs.extend(ended.map(|(line, run)| (Arc::clone(reader), line, run)));
+        runs.extend(ended.map(|(line, name)| GroupRun {
+            reader: Arc::clone(reader),
+            line,
+            name,
+        }));
     }
-    runs.sort_by_key(|(_, _, run)| std::cmp::Reverse(run.ended));
+    runs.sort_by_key(|run| std::cmp::Reverse(run.name.ended));
     runs
 }
 
-async fn readable((reader, line, name): &GroupRun) -> Result<Option<Run>> {
-    match reader.files.run(*line, name).await {
+async fn readable(run: &GroupRun) -> Result<Option<Run>> {
+    match run.reader.files.run(run.line, &run.name).await {
         Err(error) if error.is_loss() => Ok(None),
-        run => run.map(Some),
+        read => read.map(Some),
     }
 }
 

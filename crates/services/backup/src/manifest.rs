@@ -157,7 +157,7 @@ impl Manifest {
 
 impl GroupFiles {
     pub(crate) async fn manifest(&self) -> Result<Manifest> {
-        let (_, frames) = file::read((self.key(), Kind::Manifest), MANIFEST, self.get(MANIFEST).await?)?;
+        let (_, frames) = file::read(self.key(), Kind::Manifest, MANIFEST, self.get(MANIFEST).await?)?;
         let manifest = frames.first().and_then(|frame| Manifest::decode(frame));
         manifest.ok_or_else(|| Error::damaged(MANIFEST, "content"))
     }

@@ -231,7 +231,7 @@ mod tests {
             (BlobId::of(&data), data)
         });
         let (built, data) = build(None, &items);
-        let (id, frames) = file::read((None, Kind::Pack), "pack", data.clone()).expect("whole");
+        let (id, frames) = file::read(None, Kind::Pack, "pack", data.clone()).expect("whole");
         assert_eq!(PackIndex::decode(id, frames[3].clone()), Some(built.clone()));
         let mut index = Index::default();
         index.add(&built);

@@ -96,7 +96,7 @@ struct Plan {
 
 impl Plan {
     /// Makes a manifest list these records, and of the others only those that have not expired.
-    fn list(&self, records: &Records, manifest: &mut Manifest, (retention, now): (&Retention, Timestamp)) {
+    fn list(&self, records: &Records, manifest: &mut Manifest, retention: &Retention, now: Timestamp) {
         for (line, run) in &records.runs {
             manifest.add_run(*line, *run);
         }
@@ -132,7 +132,7 @@ impl GroupFiles {
             Err(Error::Missing { .. }) => return Ok(Condemned::new()),
             Err(error) => return Err(error),
         };
-        let read = file::read((self.key(), Kind::Condemned), CONDEMNED, data);
+        let read = file::read(self.key(), Kind::Condemned, CONDEMNED, data);
         let list = read
             .ok()
             .and_then(|(_, frames)| WireCondemned::decode(frames.into_iter().next()?).ok());
@@ -223,7 +223,7 @@ impl GroupFiles {
             let mut existing = plan.kept.clone();
             existing.runs.extend(&plan.expired.runs);
             existing.segments.extend(&plan.expired.segments);
-            let list = |manifest: &mut Manifest| plan.list(&existing, manifest, (retention, now));
+            let list = |manifest: &mut Manifest| plan.list(&existing, manifest, retention, now);
             if !self.update_manifest(None, list).await? {
                 break;
             }
@@ -257,7 +257,7 @@ impl GroupFiles {
     ) -> Result<Records> {
         let plan = self.plan(retention, now).await?;
         // First, so that the manifest never lists a file that was removed on purpose.
-        self.update_manifest(None, |manifest| plan.list(&plan.kept, manifest, (retention, now)))
+        self.update_manifest(None, |manifest| plan.list(&plan.kept, manifest, retention, now))
             .await?;
         for (line, segment) in &plan.expired.segments {
             self.delete_segment(*line, segment).await?;

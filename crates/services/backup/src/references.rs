@@ -85,7 +85,7 @@ impl GroupFiles {
     pub(crate) async fn update_log_references(&self, records: &Records) -> Result<LogReferences> {
         let stored = self.get(LOG_REFERENCES).await;
         let kind = Kind::LogReferences;
-        let frames = match stored.and_then(|data| Ok(file::read((self.key(), kind), LOG_REFERENCES, data)?)) {
+        let frames = match stored.and_then(|data| Ok(file::read(self.key(), kind, LOG_REFERENCES, data)?)) {
             Err(error) if error.is_loss() => Vec::new(),
             read => read?.1,
         };

@@ -218,7 +218,7 @@ impl GroupFiles {
     /// When it is damaged, or the destination does not respond.
     pub async fn run(&self, line: Timeline, name: &RunName) -> Result<Run> {
         let path = path(line, name);
-        let (_, frames) = file::read((self.key(), Kind::Run), &path, self.get(&path).await?)?;
+        let (_, frames) = file::read(self.key(), Kind::Run, &path, self.get(&path).await?)?;
         Run::decode(frames).ok_or_else(|| Error::damaged(&path, "record"))
     }
 

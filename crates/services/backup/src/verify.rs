@@ -133,7 +133,7 @@ impl GroupFiles {
         };
         progress.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         let has_header =
-            Frames::begin((self.key(), Kind::Pack), bytes.clone()).is_some_and(|frames| frames.id == id);
+            Frames::begin(self.key(), Kind::Pack, bytes.clone()).is_some_and(|frames| frames.id == id);
         let key = self.key().cloned();
         let all = index.names().count();
         let intact = compute(move || index.intact(key.as_ref(), &bytes)).await?;
@@ -202,7 +202,7 @@ impl Check {
             (LOG_REFERENCES, Kind::LogReferences),
         ] {
             let stored = files.get(name).await;
-            match stored.and_then(|bytes| Ok(file::read((files.key(), kind), name, bytes)?)) {
+            match stored.and_then(|bytes| Ok(file::read(files.key(), kind, name, bytes)?)) {
                 Ok(_) | Err(Error::Missing { .. }) => {}
                 Err(error) => self.notice([files.damage_from(name, error)?]),
             }

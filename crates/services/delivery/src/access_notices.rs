@@ -86,7 +86,7 @@ impl AccessNotices {
                 .await?
                 .address;
             let notice = OwnerNotice {
-                bytes: notifier.compose_notice(&address, (notice.subject, &notice.text)),
+                bytes: notifier.compose_notice(&address, notice.subject, &notice.text),
                 about: TrackingKey::of(&[b"new access", &request.session.0, &request.sequence.to_be_bytes()]),
                 pause: REPETITION_MAX,
             };

@@ -44,7 +44,8 @@ impl Fallbacks {
     pub(crate) async fn fall_back(
         &self,
         account: AccountId,
-        (fallback, inline_blobs): (&Fallback, Vec<InlineBlob>),
+        fallback: &Fallback,
+        inline_blobs: Vec<InlineBlob>,
         cause: &str,
         transfer: Option<TransferNumber>,
     ) -> Result<(), StoreError> {

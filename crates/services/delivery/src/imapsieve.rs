@@ -42,7 +42,8 @@ impl ImapSieve {
     /// commands are returned unchanged, without any lookup.
     pub async fn with_event_context(
         &self,
-        (owner, user): (AccountId, AccountId),
+        owner: AccountId,
+        user: AccountId,
         command: Command,
     ) -> Result<Command, StoreError> {
         let sieve = self.filter.sieve();

@@ -184,12 +184,15 @@ impl Incoming<'_> {
     /// If the content cannot be read.
     pub async fn bytes(&self, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let Some(bytes) = &self.bytes else {
-            let owner = (self.store.group_of(self.account), self.account);
+            let group = self.store.group_of(self.account);
             let blob = self.content.blob;
             if !self.is_stored {
-                Box::pin(self.store.fetch_uploaded(owner, blob)).await?;
+                Box::pin(self.store.fetch_uploaded(group, self.account, blob)).await?;
             }
-            return self.store.read_bytes(owner, blob, (offset, length)).await;
+            return self
+                .store
+                .read_bytes((group, self.account), blob, offset, length)
+                .await;
         };
         let begin = usize::try_from(offset).map_or(bytes.len(), |offset| offset.min(bytes.len()));
         let end = usize::try_from(length).map_or(bytes.len(), |length| {

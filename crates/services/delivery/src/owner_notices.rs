@@ -71,7 +71,7 @@ impl OwnerNotifier {
     }
 
     /// Composes a message to the account owner with this address.
-    pub(crate) fn compose_notice(&self, address: &Address, (subject, text): (&str, &str)) -> Bytes {
+    pub(crate) fn compose_notice(&self, address: &Address, subject: &str, text: &str) -> Bytes {
         let host = &self.host_name;
         let address = with_ascii_domain(address.as_str());
         let date = date(self.store.environment().now());

@@ -100,7 +100,7 @@ impl QuotaWarner {
             return Ok(());
         };
         let [subject, text] = warnings.render(percent);
-        let message = self.notifier.compose_notice(&address, (&subject, &text));
+        let message = self.notifier.compose_notice(&address, &subject, &text);
         let (content, inline_blobs) = self
             .store
             .stage_content(self.store.group_of(account), message)

@@ -94,7 +94,7 @@ impl ScriptFailures {
         };
         let subject = format!("Your mail filter \"{script}\" failed");
         let notice = OwnerNotice {
-            bytes: self.notifier.compose_notice(&address, (&subject, &text)),
+            bytes: self.notifier.compose_notice(&address, &subject, &text),
             about,
             pause: NOTICE_INTERVAL,
         };

@@ -189,7 +189,7 @@ impl SieveFilter {
         let message = incoming.bytes(0, incoming.content.size).await?;
         let known = Prefetched::read(incoming, &scripts).await?;
         let usual = known.usual.clone();
-        let mut context = self.context((incoming, message), &account, known).await?;
+        let mut context = self.context(incoming, message, &account, known).await?;
         context.included = included;
         let RunResult {
             outcome,
@@ -200,13 +200,13 @@ impl SieveFilter {
         if let Some(ScriptFault { logged, own, .. }) = fault {
             self.log_script_error(incoming.account, &logged);
             if let Some((name, error)) = own.zip(outcome.error.as_ref()) {
-                record_for_owner(incoming.owner(), failed, (name, error.line, &error.message));
+                record_for_owner(incoming.owner(), failed, name, error.line, &error.message);
             }
             if incoming.is_for_team() {
                 return incoming.implicit_keep().await;
             }
         }
-        DecisionBuilder::new(self, incoming, (&scripts, &context), usual)
+        DecisionBuilder::new(self, incoming, &scripts, &context, usual)
             .decide(outcome)
             .await
     }
@@ -247,7 +247,7 @@ impl SieveFilter {
                     .script_pause(incoming.account, ScriptWork::Delivery)
                     .is_some() =>
             {
-                record_for_owner(incoming.owner(), failed, (script.name, 1, OUT_OF_TIME));
+                record_for_owner(incoming.owner(), failed, script.name, 1, OUT_OF_TIME);
                 None
             }
             Some(script) => self.compile_user_script(incoming.owner(), script, failed).await?,
@@ -275,7 +275,7 @@ impl SieveFilter {
             Err(errors) => {
                 if let Some(first) = errors.all().first() {
                     self.log_script_error(owner.account, &format!("{name}: {first}"));
-                    record_for_owner(owner, failed, (name, first.line, &first.message));
+                    record_for_owner(owner, failed, name, first.line, &first.message);
                 }
                 Ok(None)
             }
@@ -319,7 +319,7 @@ impl SieveFilter {
                     continue;
                 };
                 if withheld.contains(&stored) {
-                    record_for_owner(owner, failed, (stored.clone(), 1, WITHHELD));
+                    record_for_owner(owner, failed, stored.clone(), 1, WITHHELD);
                     // A missing script would fail the one that includes it.
                     content.clear();
                 }
@@ -338,7 +338,8 @@ impl SieveFilter {
 
     async fn context(
         &self,
-        (incoming, message): (&Incoming<'_>, Bytes),
+        incoming: &Incoming<'_>,
+        message: Bytes,
         account: &AccountInfo,
         known: Prefetched,
     ) -> Result<ScriptEnvironment, StoreError> {
@@ -436,7 +437,7 @@ impl SieveFilter {
                         ..error.clone()
                     },
                 ),
-                own: own_script(&scripts, &context, (error.script, error.included.as_ref())),
+                own: own_script(&scripts, &context, error.script, error.included.as_ref()),
             });
             Ok::<_, Unavailable>(RunResult {
                 outcome,
@@ -492,7 +493,8 @@ fn without_quoted(message: &str) -> String {
 fn own_script(
     scripts: &[NamedScript],
     context: &ScriptEnvironment,
-    (index, included): (usize, Option<&String>),
+    index: usize,
+    included: Option<&String>,
 ) -> Option<ScriptName> {
     let name = match included {
         Some(included) => Some(included).filter(|name| context.included.contains_key(*name)),
@@ -508,7 +510,9 @@ fn own_script(
 fn record_for_owner(
     owner: Owner<'_>,
     failed: &mut Option<FailedScript>,
-    (name, line, cause): (ScriptName, u32, &str),
+    name: ScriptName,
+    line: u32,
+    cause: &str,
 ) {
     failed.get_or_insert_with(|| {
         failure_of(ScriptLine { script: name, line }, cause, owner.store.steady_now())

@@ -171,7 +171,7 @@ impl SpamTraining {
             let group = self.store.group_of(account);
             let message = self
                 .store
-                .read_bytes((group, account), record.blob, (0, record.size))
+                .read_bytes((group, account), record.blob, 0, record.size)
                 .await?;
             let outcome = if filter.learn(message, class).await {
                 "learned"

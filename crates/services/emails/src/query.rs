@@ -187,7 +187,7 @@ impl EmailService {
                 break;
             }
             let held = (round >= UNLOCKED_ROUNDS).then_some(view);
-            let reading = self.read_content(viewer.account, (query, &unread), search, &mut findings);
+            let reading = self.read_content(viewer.account, query, &unread, search, &mut findings);
             let read = tokio::time::timeout_at(until, Box::pin(reading)).await;
             read.map_err(|_| {
                 StoreError::limit("the query takes too long; name a mailbox, or use fewer conditions")
@@ -220,7 +220,8 @@ impl EmailService {
     async fn read_content(
         &self,
         account: AccountId,
-        (query, emails): (&EmailQuery, &[LocatedEmail]),
+        query: &EmailQuery,
+        emails: &[LocatedEmail],
         search: TextSearch<'_>,
         findings: &mut Findings,
     ) -> Result<(), StoreError> {

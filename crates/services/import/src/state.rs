@@ -446,7 +446,7 @@ mod tests {
                 .collect();
             let state = State::open(&path).expect("a state");
             let validity = validity.and_then(UidValidity::new);
-            let (validity, uids) = state.number("x", (validity, None), &messages).expect("numbers");
+            let (validity, uids) = state.number("x", validity, None, &messages).expect("numbers");
             (validity, uids.into_iter().map(Uid::get).collect::<Vec<_>>())
         };
         let (first, uids) = number(None, &[(10, None), (20, None), (30, None)]);

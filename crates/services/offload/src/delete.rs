@@ -51,7 +51,7 @@ impl Offloader {
             else {
                 return Ok(deleted);
             };
-            self.wait_for_members(owner, index).await?;
+            self.wait_for_members(owner.0, index).await?;
             self.delete_object(account, id, "it is retired").await?;
             self.change(account, PackCommand::Forget(id)).await?;
             deleted += 1;
@@ -105,7 +105,7 @@ impl Offloader {
     }
 
     /// Waits until every member has logged an entry. A cluster may be recovered from any one of them, to which the pack would be live.
-    async fn wait_for_members(&self, (group, _): Owner, index: u64) -> Result<(), StoreError> {
+    async fn wait_for_members(&self, group: GroupId, index: u64) -> Result<(), StoreError> {
         for _ in 0..LOG_CHECKS {
             if self.store.replication().is_logged_everywhere(group, index) {
                 return self.wait_for_standby(group).await;

@@ -88,9 +88,10 @@ impl Offloader {
     /// Queries this replica's rows, which may be stale.
     pub(crate) async fn query<T: Send + 'static>(
         &self,
-        (group, account): Owner,
+        owner: Owner,
         query: impl FnOnce(&dyn ReadRows) -> Result<T, TableError> + Send + 'static,
     ) -> Result<T, StoreError> {
+        let (group, account) = owner;
         let query = |rows: &dyn ReadRows| Ok(query(rows)?);
         self.store
             .query_local(CallCost::Long, group, Subject::Account(account), query)

@@ -74,7 +74,7 @@ impl Offloader {
     /// Stores the referenced bodies of a pack on the nodes again, and retires it.
     async fn recall_pack(&self, owner: Owner, old: OldPack) -> Result<(), OffloadError> {
         let stored = stream::iter(old.kept.clone()).map(|blob| async move {
-            if self.store.store_offloaded_again(owner, blob).await? {
+            if self.store.store_offloaded_again(owner.0, owner.1, blob).await? {
                 Ok(())
             } else {
                 Err(StoreError::unavailable(

@@ -67,7 +67,7 @@ impl Offloader {
                 .collect()
         };
         let summaries: Vec<(BlobId, Bytes)> = self.store.with_content(owner, summaries).await?;
-        let frames = self.read_frames(owner, old.id, &old.contents).await?;
+        let frames = self.read_frames(owner.1, old.id, &old.contents).await?;
         // Unpacked twice, because all bodies together can be much larger than their object.
         let old = Arc::new(old);
         let first = Arc::clone(&old);
@@ -128,7 +128,12 @@ impl Offloader {
                 body = self.read_local(owner, blob).await;
             }
             if body.is_none() && failures < SINGLE_FAILURES_MAX {
-                body = self.store.read_offloaded(owner, blob).await.ok().flatten();
+                body = self
+                    .store
+                    .read_offloaded(owner.0, owner.1, blob)
+                    .await
+                    .ok()
+                    .flatten();
                 failures = if body.is_some() { 0 } else { failures + 1 };
             }
             bodies.extend(body.map(|body| (blob, body)));
@@ -166,5 +171,5 @@ impl Offloader {
 
 /// Returns the undamaged bodies of an object, in order.
 fn intact(pack: &OldPack, frames: Bytes) -> impl Iterator<Item = (BlobId, Bytes)> {
-    open((pack.id, &pack.contents.key), (0, &pack.contents.bodies), frames).flatten()
+    open(pack.id, &pack.contents.key, 0, &pack.contents.bodies, frames).flatten()
 }

@@ -88,7 +88,7 @@ impl Offloader {
         for (pack, _) in chosen {
             self.check_claim().await?;
             let id = pack.id;
-            let frames = self.read_frames(owner, id, &pack.contents).await?;
+            let frames = self.read_frames(owner.1, id, &pack.contents).await?;
             tally.lock().verified += 1;
             if self.is_intact(id, &pack.contents, frames).await? {
                 self.record_damage(account, id, false).await?;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
 use mailstore::ports::store_content;
-use mailstore::{BlobId, GroupId, Rejection, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
 use packs::mail::{FIRST_FRAME, PackWriter, is_intact};
 use packs::{BucketError, ObjectName};
@@ -192,7 +192,7 @@ impl Offloader {
     /// Reads the frames of all bodies of a pack, unverified. An object that is missing, or that fails while the bucket works, has none.
     pub(crate) async fn read_frames(
         &self,
-        (_, account): Owner,
+        account: AccountId,
         id: PackId,
         contents: &PackContents,
     ) -> Result<Bytes, OffloadError> {

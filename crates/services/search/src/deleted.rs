@@ -57,7 +57,7 @@ impl SearchService {
             let mailbox = query.mailbox.clone();
             let lookup = self.store.read_messages(account, u64::MAX, move |rows| {
                 tables::account(rows)?;
-                read::deleted(rows, mailbox.as_ref(), (since, before)).map_err(StoreError::from)
+                read::deleted(rows, mailbox.as_ref(), since, before).map_err(StoreError::from)
             });
             let mut found = lookup.await?;
             if let Some(uid) = query.uid {

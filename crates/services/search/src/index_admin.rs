@@ -53,7 +53,7 @@ impl SearchService {
             let collect_status = move || {
                 let groups = groups.into_iter();
                 groups
-                    .map(|group| indexes.status(group, (node.as_str(), now)))
+                    .map(|group| indexes.status(group, node.as_str(), now))
                     .collect()
             };
             self.store.content_pool().run(collect_status).await

@@ -114,8 +114,9 @@ impl MailboxSearch<'_> {
         let order = program.order;
         let is_by_relevancy = |criterion: &SortCriterion| criterion.key == SortKey::Relevancy;
         let with_relevancy = program.relevancy || order.iter().any(is_by_relevancy);
-        let condition = (program.key, comparator);
-        let mut found = self.find(condition, program.within, with_relevancy).await?;
+        let mut found = self
+            .find(program.key, comparator, program.within, with_relevancy)
+            .await?;
         let sorted = if order.is_empty() {
             None
         } else {
@@ -153,8 +154,9 @@ impl MailboxSearch<'_> {
 
     /// Searches messages and groups the matches into threads.
     async fn threads(&self, program: ThreadProgram) -> Result<Vec<ThreadMember>, StoreError> {
-        let condition = (program.key, program.comparator);
-        let mut found = self.find(condition, program.within, false).await?;
+        let mut found = self
+            .find(program.key, program.comparator, program.within, false)
+            .await?;
         let form = casemap(program.comparator);
         let keys = self
             .keys(&self.service.thread_key_cache, form, &mut found)
@@ -170,12 +172,13 @@ impl MailboxSearch<'_> {
     /// Finds the matching messages, with their relevancy if requested.
     async fn find(
         &self,
-        condition: (SearchKey, Comparator),
+        key: SearchKey,
+        comparator: Comparator,
         within: UidSet,
         with_relevancy: bool,
     ) -> Result<SearchMatches, StoreError> {
         let began = Instant::now();
-        let (mut matcher, mailbox, states) = self.begin(condition, within).await?;
+        let (mut matcher, mailbox, states) = self.begin(key, comparator, within).await?;
         let used_index = self.consult_index(&mut matcher, states.len()).await;
         let matcher = Arc::new(matcher);
         let size = if matcher.reads_bodies() {
@@ -207,7 +210,8 @@ impl MailboxSearch<'_> {
     /// Compiles the search key and returns the messages that flags and UIDs do not rule out, ascending by UID.
     async fn begin(
         &self,
-        (key, comparator): (SearchKey, Comparator),
+        key: SearchKey,
+        comparator: Comparator,
         within: UidSet,
     ) -> Result<(Matcher, Mailbox, Vec<MessageState>), StoreError> {
         let mailbox = self.mailbox;
@@ -217,7 +221,7 @@ impl MailboxSearch<'_> {
             .store
             .read_messages(self.account, u64::MAX, move |rows| {
                 let now = tables::changes(rows, &MailboxRef::Id(mailbox), since)?;
-                let matcher = Matcher::new((&key, comparator), &now.mailbox.keywords);
+                let matcher = Matcher::new(&key, comparator, &now.mailbox.keywords);
                 let mut states = now.changed;
                 states.retain(|state| within.contains(state.uid) && !matcher.excludes(state));
                 Ok((matcher, now.mailbox, states))
@@ -226,7 +230,7 @@ impl MailboxSearch<'_> {
     }
 
     async fn has_packs(&self) -> bool {
-        self.service.store.has_packs((self.group, self.account)).await == Ok(true)
+        self.service.store.has_packs(self.group, self.account).await == Ok(true)
     }
 
     /// Gives the matcher the full-text index's response, if that pays off for this many candidates. Returns whether any

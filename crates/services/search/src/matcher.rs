@@ -91,14 +91,14 @@ impl FuzzyCondition {
     fn new(text: FuzzyText, scope: &TextScope, queries: &mut Vec<IndexQuery>) -> Self {
         let first_query = queries.len();
         let ask = |word: &FuzzyWord| {
-            let is_in = match scope {
+            let (in_header, in_body) = match scope {
                 TextScope::Header(name) if is_shown_field(name) => (true, false),
                 // The words of this field are not indexed.
                 TextScope::Header(_) => return IndexQuery::header(b""),
                 TextScope::Body => (false, true),
                 TextScope::Text => (true, true),
             };
-            IndexQuery::word(Arc::new(SimilarWords(word.clone())), is_in)
+            IndexQuery::word(Arc::new(SimilarWords(word.clone())), in_header, in_body)
         };
         queries.extend(text.words().iter().map(ask));
         Self { text, first_query }
@@ -130,7 +130,7 @@ enum Key {
 
 impl Matcher {
     /// Compiles a condition with the given comparator. `keywords` is the mailbox's keyword table.
-    pub(crate) fn new((key, comparator): (&SearchKey, Comparator), keywords: &[Keyword]) -> Self {
+    pub(crate) fn new(key: &SearchKey, comparator: Comparator, keywords: &[Keyword]) -> Self {
         let mut context = CompileContext {
             keywords,
             casemap: casemap(comparator),

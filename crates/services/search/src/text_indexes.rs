@@ -107,7 +107,7 @@ impl TextIndexes {
 
     /// Creates the indexes below a directory, encrypted by a disk that has the directory at the given path.
     #[must_use]
-    pub fn encrypted(directory: PathBuf, (disk, path): (Arc<dyn Disk>, DiskPath)) -> Self {
+    pub fn encrypted(directory: PathBuf, disk: Arc<dyn Disk>, path: DiskPath) -> Self {
         Self::with_storage(directory, Some((disk, path)))
     }
 
@@ -215,8 +215,10 @@ impl TextIndexes {
     /// sequence; those without local content are skipped. Blocks.
     pub(crate) fn complete(
         &self,
-        (group, account): (GroupId, AccountId),
-        (modseq, mut messages): (ModSeq, Vec<BlobId>),
+        group: GroupId,
+        account: AccountId,
+        modseq: ModSeq,
+        mut messages: Vec<BlobId>,
         is_here: impl Fn(BlobId) -> bool,
     ) -> Result<(), Error> {
         if messages.is_empty() || self.stats.lock().failures_of(group) >= FAILURES_MAX {
@@ -320,7 +322,7 @@ impl TextIndexes {
                         return Ok(());
                     }
                     if let Ok((header, body)) = indexed_text(&mut Content::new(blob, &reader), &mut grams) {
-                        change.add((OwnerKey(account.0), key_of(blob)), &header, &body)?;
+                        change.add(OwnerKey(account.0), key_of(blob), &header, &body)?;
                     }
                 }
             }
@@ -430,7 +432,7 @@ impl TextIndexes {
             return TextIndex::open(&location, &version);
         };
         let path = path.join(&group.0.to_string()).map_err(io::Error::other)?;
-        TextIndex::open_on((disk, &path), &location, &version)
+        TextIndex::open_on(disk, &path, &location, &version)
     }
 
     /// Discards a failed index, unless that has already happened. In that case the failure was expected, and does not

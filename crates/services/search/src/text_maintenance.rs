@@ -226,19 +226,19 @@ impl SearchService {
         let pace = self.store.content_store().pacer().pace(DiskJob::Indexing);
         for account in accounts {
             match pace
-                .query(self.messages_here((group, account), Arc::clone(indexes)))
+                .query(self.messages_here(group, account, Arc::clone(indexes)))
                 .await
             {
                 Ok(messages) => {
                     present.insert(account);
-                    let Some(messages) = messages else {
+                    let Some((modseq, messages)) = messages else {
                         continue;
                     };
                     let store = self.store.clone();
                     let here = Arc::clone(indexes);
                     let complete = move || {
                         let is_here = |blob| store.content_store().has(group, blob);
-                        here.complete((group, account), messages, is_here)
+                        here.complete(group, account, modseq, messages, is_here)
                     };
                     pace.query(self.store.content_pool().run(complete))
                         .await?
@@ -264,7 +264,8 @@ impl SearchService {
     /// missing any.
     async fn messages_here(
         &self,
-        (group, account): (GroupId, AccountId),
+        group: GroupId,
+        account: AccountId,
         indexes: Arc<TextIndexes>,
     ) -> Result<Option<(ModSeq, Vec<BlobId>)>, StoreError> {
         self.store
@@ -303,7 +304,7 @@ impl SearchService {
             let store = self.store.clone();
             let compact = move || {
                 indexes.compact(group, |account, indexed| {
-                    count_live(&store, (group, account), indexed)
+                    count_live(&store, group, account, indexed)
                 })
             };
             let _turn = self.index_turns.write().await;
@@ -347,7 +348,7 @@ fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 }
 
 /// Returns how many of an account's indexed messages it still has in this group; all if that is unknown. Blocks.
-fn count_live(store: &AccountStore, (group, account): (GroupId, AccountId), indexed: &[ContentKey]) -> usize {
+fn count_live(store: &AccountStore, group: GroupId, account: AccountId, indexed: &[ContentKey]) -> usize {
     let mut blobs = Vec::new();
     let mut listed = Ok(());
     let queried = store

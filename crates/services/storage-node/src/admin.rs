@@ -275,7 +275,7 @@ impl Node {
             command = self
                 .delivery
                 .imapsieve
-                .with_event_context((account, account), command)
+                .with_event_context(account, account, command)
                 .await?;
         }
         let closed = match (&subject, &command) {

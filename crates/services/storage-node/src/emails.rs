@@ -120,7 +120,7 @@ impl Emails for Node {
         {
             return Ok(Err(refusal));
         }
-        Box::pin(self.commit_edits((caller, &viewer), request, edit))
+        Box::pin(self.commit_edits(caller, &viewer, request, edit))
             .await
             .map(Ok)
     }
@@ -184,11 +184,13 @@ impl Emails for Node {
         upload: StoredBlob,
         offset: u32,
     ) -> Result<Bytes, StoreError> {
-        let owner = (self.store.authorise(caller, Right::Read).await?, caller.owner);
-        self.store.replication().read_barrier(owner.0).await?;
-        self.store.fetch_uploaded(owner, upload.blob).await?;
+        let group = self.store.authorise(caller, Right::Read).await?;
+        self.store.replication().read_barrier(group).await?;
         self.store
-            .read_bytes(owner, upload.blob, (offset, UPLOAD_PIECE_BYTES))
+            .fetch_uploaded(group, caller.owner, upload.blob)
+            .await?;
+        self.store
+            .read_bytes((group, caller.owner), upload.blob, offset, UPLOAD_PIECE_BYTES)
             .await
     }
 
@@ -323,7 +325,8 @@ impl Node {
 
     async fn commit_edits(
         &self,
-        (caller, viewer): (&Caller, &Viewer),
+        caller: &Caller,
+        viewer: &Viewer,
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Edited, StoreError> {

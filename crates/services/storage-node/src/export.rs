@@ -62,7 +62,7 @@ impl Node {
             let length = u32::try_from(remaining).unwrap_or(u32::MAX);
             exported.message.content = match self
                 .store
-                .read_bytes((group, account), blob, (offset, length))
+                .read_bytes((group, account), blob, offset, length)
                 .await
             {
                 Err(StoreError::ContentUnavailable) => Bytes::new(),

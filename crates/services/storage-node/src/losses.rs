@@ -56,9 +56,9 @@ impl Node {
         for (blob, saved) in absent
             .iter()
             .copied()
-            .zip(self.backups.bodies(owner, &absent).await?)
+            .zip(self.backups.bodies(group, account, &absent).await?)
         {
-            let finding = match (self.store.is_offloaded(owner, blob).await?, saved) {
+            let finding = match (self.store.is_offloaded(owner.0, owner.1, blob).await?, saved) {
                 // The repair of its pack brings it back.
                 (true, Some(_)) => Finding::Unknown,
                 (true, None) if !self.is_absent_from_own_bucket(blob).await => Finding::Unknown,

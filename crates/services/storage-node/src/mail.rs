@@ -69,7 +69,7 @@ impl Mail for Node {
         let command = self
             .delivery
             .imapsieve
-            .with_event_context((caller.owner, caller.actor), command)
+            .with_event_context(caller.owner, caller.actor, command)
             .await?;
         let mut budget = self.store.upload_budget(caller.owner, caller.actor).await?;
         budget
@@ -238,7 +238,7 @@ impl Mail for Node {
         token: &Bytes,
     ) -> Result<Option<UrlAuthMessage>, StoreError> {
         let is_in_audience = self.store.is_in_audience(caller, url.audience).await?;
-        urlauth::open(&self.store, caller, (url, token), is_in_audience).await
+        urlauth::open(&self.store, caller, url, token, is_in_audience).await
     }
 
     async fn search(
@@ -354,7 +354,7 @@ impl Node {
         let command = self
             .delivery
             .imapsieve
-            .with_event_context((caller.owner, caller.actor), command)
+            .with_event_context(caller.owner, caller.actor, command)
             .await?;
         let proposed = self.store.propose(Proposal {
             guard,

@@ -295,7 +295,8 @@ impl SavedBodies for Saved {
         owner: (GroupId, AccountId),
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>> {
-        self.0.secure(owner, blobs)
+        let (group, account) = owner;
+        self.0.secure(group, account, blobs)
     }
 
     fn bodies<'a>(
@@ -303,7 +304,8 @@ impl SavedBodies for Saved {
         owner: (GroupId, AccountId),
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
-        self.0.bodies(owner, blobs)
+        let (group, account) = owner;
+        self.0.bodies(group, account, blobs)
     }
 }
 

@@ -162,7 +162,7 @@ impl Node {
         let store = self.store.clone();
         let group = self.store.group_of(account);
         if !store.content_store().has(group, message.blob) {
-            store.fetch_offloaded((group, account), message.blob).await?;
+            store.fetch_offloaded(group, account, message.blob).await?;
         }
         let read = move || {
             let mut bytes = Vec::new();

@@ -180,7 +180,7 @@ impl Node {
             Ok(bodies)
         });
         for blob in bodies.await? {
-            self.store.store_offloaded_again(owner, blob).await?;
+            self.store.store_offloaded_again(owner.0, owner.1, blob).await?;
         }
         Ok(())
     }

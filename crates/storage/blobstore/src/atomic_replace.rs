@@ -9,7 +9,8 @@ const NEW_SUFFIX: &str = ".new";
 /// temporary file is removed, since the next deletion may need its space.
 pub(crate) fn replace(
     disk: &dyn Disk,
-    (dir, name): (&DiskPath, &str),
+    dir: &DiskPath,
+    name: &str,
     write: impl FnOnce(&dyn DiskFile) -> disk::Result<()>,
 ) -> disk::Result<()> {
     let new = dir.join(&format!("{name}{NEW_SUFFIX}"))?;

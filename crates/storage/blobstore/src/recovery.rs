@@ -128,7 +128,7 @@ impl Engine {
             dir,
             salt,
         };
-        let (missing, truncated) = missing::find((&files, &names), &candidates, checkpoint.as_ref())?;
+        let (missing, truncated) = missing::find(&files, &names, &candidates, checkpoint.as_ref())?;
         if !missing.is_empty() && !options.accepts_missing_segments {
             return Err(Error::MissingSegments(missing));
         }
@@ -155,7 +155,7 @@ impl Engine {
         let checkpoint =
             checkpoint.filter(|checkpoint| truncated.is_empty() && fits(checkpoint, &candidates));
         let runs = RunFiles::new(Arc::clone(disk), dir.clone());
-        let index = Index::open(runs, (salt, checkpoint), options)?;
+        let index = Index::open(runs, salt, checkpoint, options)?;
         let uses = candidates.iter().map(|(segment, candidate)| {
             let used = SegmentUse {
                 bytes: candidate.len,
@@ -165,7 +165,7 @@ impl Engine {
             (*segment, used)
         });
         let mut replay = Replay::new(index, uses.collect(), options);
-        let active = match replay_all(&candidates, (&files, &mut replay))? {
+        let active = match replay_all(&candidates, &files, &mut replay)? {
             Some(active) => active,
             None => creation.create(SegmentId(1), options.grow_bytes.min(options.segment_bytes))?,
         };
@@ -211,7 +211,8 @@ fn fits(checkpoint: &Checkpoint, candidates: &BTreeMap<SegmentId, SegmentFile>) 
 /// Replays the records after the checkpoint, and returns the last segment, ready for appending.
 fn replay_all(
     candidates: &BTreeMap<SegmentId, SegmentFile>,
-    (files, replay): (&IndexFiles<'_>, &mut Replay),
+    files: &IndexFiles<'_>,
+    replay: &mut Replay,
 ) -> Result<Option<ActiveSegment>> {
     let start = replay.start.unwrap_or_default();
     let total = candidates.range(start.0..).count();
@@ -231,9 +232,9 @@ fn replay_all(
             replay.damage(*segment, 0, SEGMENT_HEADER_BYTES);
         }
         if done + 1 == total {
-            return recover_tail(*segment, BufferedFile::new(file), from, (files, replay)).map(Some);
+            return recover_tail(*segment, BufferedFile::new(file), from, files, replay).map(Some);
         }
-        replay_sealed(*segment, &*file, from, (files, replay))?;
+        replay_sealed(*segment, &*file, from, files, replay)?;
     }
     Ok(None)
 }
@@ -243,7 +244,8 @@ fn replay_sealed(
     segment: SegmentId,
     file: &dyn DiskFile,
     from: u64,
-    (files, replay): (&IndexFiles<'_>, &mut Replay),
+    files: &IndexFiles<'_>,
+    replay: &mut Replay,
 ) -> Result<()> {
     let SegmentListing { mut index, found } = files.list(segment, file, file.len()?)?;
     replay.segment(segment, found.starting_at(from), 0)?;
@@ -260,7 +262,8 @@ fn recover_tail(
     segment: SegmentId,
     file: Arc<BufferedFile>,
     from: u64,
-    (files, replay): (&IndexFiles<'_>, &mut Replay),
+    files: &IndexFiles<'_>,
+    replay: &mut Replay,
 ) -> Result<ActiveSegment> {
     let len = file.len()?;
     let SegmentListing { mut index, found } = files.list(segment, &*file, from.min(len))?;

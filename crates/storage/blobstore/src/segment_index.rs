@@ -52,7 +52,7 @@ pub(crate) struct RecordList(Vec<u8>);
 
 impl RecordList {
     /// Adds a record, unless it is a chunk.
-    pub(crate) fn add(&mut self, kind: RecordKind, (offset, header): (u64, &[u8]), content: &[u8]) {
+    pub(crate) fn add(&mut self, kind: RecordKind, offset: u64, header: &[u8], content: &[u8]) {
         if kind == RecordKind::Chunk {
             return;
         }
@@ -132,7 +132,7 @@ impl SegmentIndex {
             let header = record.header.encode(address);
             let table = record.table.as_deref().unwrap_or_default();
             self.records
-                .add(record.header.kind, (address.offset, &header), table);
+                .add(record.header.kind, address.offset, &header, table);
         }
         self.advance_end(found.end());
     }
@@ -154,7 +154,7 @@ impl SegmentIndex {
 
     fn head(&self, salt: u64) -> [u8; HEAD_BYTES] {
         let mut head = [0; HEAD_BYTES];
-        let crc = checksum(salt, self.segment, (self.end, &self.records.0));
+        let crc = checksum(salt, self.segment, self.end, &self.records.0);
         let segment = self.segment.0.to_le_bytes();
         let end = self.end.to_le_bytes();
         let fields = MAGIC.iter().chain(&crc).chain(&segment).chain(&end);
@@ -172,7 +172,7 @@ impl SegmentIndex {
         let named = SegmentId(reader.u64()?);
         let end = reader.u64()?;
         let records = bytes.get(HEAD_BYTES..)?;
-        if (magic, named) != (MAGIC, segment) || crc != checksum(salt, segment, (end, records)) {
+        if (magic, named) != (MAGIC, segment) || crc != checksum(salt, segment, end, records) {
             return None;
         }
         let found = RecordList::decode(records, salt, segment)?;
@@ -187,7 +187,7 @@ impl SegmentIndex {
     }
 }
 
-fn checksum(salt: u64, segment: SegmentId, (end, records): (u64, &[u8])) -> [u8; 4] {
+fn checksum(salt: u64, segment: SegmentId, end: u64, records: &[u8]) -> [u8; 4] {
     let mut crc = 0;
     for number in [salt, segment.0, end] {
         crc = crc32c::crc32c_append(crc, &number.to_le_bytes());
@@ -289,7 +289,7 @@ impl IndexFiles<'_> {
             file.write_all_at(&index.records.0, HEAD_BYTES as u64)?;
             file.sync_data()
         };
-        match replace(self.disk, (self.dir, &file_name(index.segment)), write) {
+        match replace(self.disk, self.dir, &file_name(index.segment), write) {
             Err(disk::Error::NoSpace { .. }) => return Ok(false),
             written => written?,
         }

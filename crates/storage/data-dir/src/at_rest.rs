@@ -62,7 +62,8 @@ impl Encryption {
     ///
     /// Fails, without changing anything, if the settings do not match the data directory.
     pub fn open(
-        (data, disk): (&Path, &Arc<dyn Disk>),
+        data: &Path,
+        disk: &Arc<dyn Disk>,
         settings: &Settings,
         opener: Opener,
     ) -> Result<Option<Self>, Failure> {
@@ -288,7 +289,7 @@ mod tests {
 
         fn open(&self, settings: &Settings, opener: Opener) -> Result<Option<Encryption>, Failure> {
             let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&self.data()).expect("opened"));
-            Encryption::open((&self.data(), &disk), settings, opener)
+            Encryption::open(&self.data(), &disk, settings, opener)
         }
     }
 

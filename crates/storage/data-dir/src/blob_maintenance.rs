@@ -174,6 +174,14 @@ pub fn damage_counter(metrics: Option<&Metrics>) -> Option<Counter<u64>> {
     Some(counter)
 }
 
+/// Those whom the scrub tells about a corrupt blob.
+pub struct DamageReports<F> {
+    /// Counts the corrupt blobs.
+    pub damaged: Option<Counter<u64>>,
+    /// Is called with the group and the ID of each.
+    pub report: F,
+}
+
 /// Repeatedly verifies every blob against its hash, until `stop`. A corrupt blob is no longer served and is passed to
 /// `report`, so that the node fetches it from another replica if there is one. A restart continues the pass or the pause
 /// that it interrupted.
@@ -182,14 +190,15 @@ pub fn damage_counter(metrics: Option<&Metrics>) -> Option<Counter<u64>> {
 ///
 /// Corruption is not an error: it is logged, and all other blobs are still served.
 pub async fn scrub_blobs(
-    (blobs, damaged): (BlobStore, Option<Counter<u64>>),
+    blobs: BlobStore,
     pace: ScrubPace,
     pacer: DiskPacer,
     progress: ScrubProgress,
-    report: impl Fn(mailstore::GroupId, mailstore::BlobId),
+    reports: DamageReports<impl Fn(mailstore::GroupId, mailstore::BlobId)>,
     health: JobHealth,
     stop: CancellationToken,
 ) -> Result<(), Failure> {
+    let DamageReports { damaged, report } = reports;
     let (mut pause, position) = match ScrubState::decode(&progress.saved) {
         None => (SCRUB_DELAY, None),
         Some(ScrubState::After(segment, offset)) => (SCRUB_DELAY, Some((segment, offset))),
@@ -364,11 +373,11 @@ mod tests {
             now: Timestamp(0),
         };
         let rounds = scrub_blobs(
-            (blobs.clone(), damaged),
+            blobs.clone(),
             pace,
             DiskPacer::default(),
             progress,
-            report,
+            DamageReports { damaged, report },
             JobHealth::default(),
             stop.clone(),
         );
@@ -417,11 +426,14 @@ mod tests {
             let found = parking_lot::Mutex::new(Vec::new());
             let report = |group: mailstore::GroupId, _| found.lock().push(group.0);
             let scrub = scrub_blobs(
-                (blobs.clone(), None),
+                blobs.clone(),
                 pace,
                 DiskPacer::default(),
                 progress,
-                report,
+                DamageReports {
+                    damaged: None,
+                    report,
+                },
                 JobHealth::default(),
                 stop,
             );

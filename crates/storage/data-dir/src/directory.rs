@@ -48,7 +48,7 @@ impl DataDir {
         let path = std::path::absolute(named).or_exit(Exit::CannotCreate, named.display())?;
         let disk = RealDisk::open(&path).map_err(|error| open_failure(&path, &error))?;
         let disk: Arc<dyn Disk> = Arc::new(disk);
-        let encryption = Encryption::open((&path, &disk), settings, opener)?;
+        let encryption = Encryption::open(&path, &disk, settings, opener)?;
         Ok(Self {
             path,
             disk: match &encryption {
@@ -86,7 +86,7 @@ impl DataDir {
             return Ok(None);
         }
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::unlocked(path));
-        let encryption = Encryption::open((path, &disk), settings, Opener::Tool)?;
+        let encryption = Encryption::open(path, &disk, settings, Opener::Tool)?;
         Ok(Some(
             encryption.map_or(disk, |encryption| Arc::new(encryption.disk)),
         ))

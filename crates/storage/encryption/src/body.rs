@@ -102,8 +102,10 @@ impl BodyCipher {
     #[must_use]
     pub fn for_message(
         owner: [u8; 16],
-        (key, secret): (u32, &[u8; KEY_BYTES]),
-        (hash, size): (&[u8; 32], u32),
+        key: u32,
+        secret: &[u8; KEY_BYTES],
+        hash: &[u8; 32],
+        size: u32,
     ) -> Self {
         let salt = derive("facteur salt of a body 1", &[secret, hash]);
         let salt = *salt
@@ -188,7 +190,7 @@ mod tests {
     fn sealed(secret: &[u8; KEY_BYTES], message: &[u8]) -> Bytes {
         let size = u32::try_from(message.len()).expect("short");
         let hash = blake3::hash(message);
-        BodyCipher::for_message([1; 16], (2, secret), (hash.as_bytes(), size)).seal(0, message)
+        BodyCipher::for_message([1; 16], 2, secret, hash.as_bytes(), size).seal(0, message)
     }
 
     fn opened(secret: &[u8; KEY_BYTES], stored: &[u8], range: Range<u64>) -> Option<Bytes> {

@@ -151,7 +151,7 @@ impl Shared {
         let (draft, body) = self.draft(&path)?;
         let renewed = file
             .copy_to(&body)
-            .and_then(|()| self.replace(file, body, (&draft, &path)));
+            .and_then(|()| self.replace(file, body, &draft, &path));
         self.discard_temp(&draft);
         renewed
     }
@@ -161,7 +161,8 @@ impl Shared {
         &self,
         file: &Arc<OpenFile>,
         copy: BackingFile,
-        (draft, path): (&DiskPath, &DiskPath),
+        draft: &DiskPath,
+        path: &DiskPath,
     ) -> Result<()> {
         let open = self.open.lock();
         let there = open.get(path).and_then(Weak::upgrade);

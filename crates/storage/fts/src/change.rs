@@ -59,7 +59,8 @@ impl Change<'_> {
     /// If the disk is full or fails.
     pub fn add(
         &mut self,
-        (owner, content): (OwnerKey, ContentKey),
+        owner: OwnerKey,
+        content: ContentKey,
         header: &MessageText,
         body: &MessageText,
     ) -> Result<(), Error> {

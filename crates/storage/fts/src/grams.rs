@@ -111,7 +111,10 @@ impl Grams {
         let words = if words.len() > WORDS_MAX {
             BTreeSet::from([ALL.to_owned()])
         } else {
-            words.into_iter().map(word_term).collect()
+            words
+                .into_iter()
+                .map(|(word, is_found)| word_term(word, is_found))
+                .collect()
         };
         MessageText { grams: terms, words }
     }
@@ -149,7 +152,7 @@ fn word_of(gram: u32) -> usize {
 }
 
 /// Returns a word's index term.
-fn word_term((word, is_found): (String, bool)) -> String {
+fn word_term(word: String, is_found: bool) -> String {
     if is_found { word + VERBATIM } else { word }
 }
 

@@ -91,7 +91,8 @@ impl TextIndex {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn open_on(
-        (disk, path): (&Arc<dyn Disk>, &DiskPath),
+        disk: &Arc<dyn Disk>,
+        path: &DiskPath,
         directory: &Path,
         text_version: &str,
     ) -> Result<Self, Error> {
@@ -131,7 +132,7 @@ impl TextIndex {
             Some(files) => Index::create(files, schema, IndexSettings::default())?,
             None => Index::create_in_dir(&index_dir, schema)?,
         };
-        Self::with((index_dir, origin), index, fields)
+        Self::with(index_dir, origin, index, fields)
     }
 
     fn open_existing(index_dir: &Path, files: Option<DiskDirectory>) -> Result<Self, Error> {
@@ -143,10 +144,10 @@ impl TextIndex {
         if index.schema() != schema {
             return Err(tantivy::TantivyError::SchemaError("another version".to_owned()).into());
         }
-        Self::with((index_dir.to_owned(), Origin::Kept), index, fields)
+        Self::with(index_dir.to_owned(), Origin::Kept, index, fields)
     }
 
-    fn with((index_dir, origin): (PathBuf, Origin), index: Index, fields: Fields) -> Result<Self, Error> {
+    fn with(index_dir: PathBuf, origin: Origin, index: Index, fields: Fields) -> Result<Self, Error> {
         let terms = TextAnalyzer::from(Terms::default());
         index.tokenizers().register(TERMS, terms);
         let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual);

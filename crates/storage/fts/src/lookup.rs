@@ -69,22 +69,22 @@ impl IndexQuery {
     /// Queries the header. The index does not record which field matched, so a match is never definite.
     #[must_use]
     pub fn header(text: &[u8]) -> Self {
-        Self::new(text, (true, false))
+        Self::new(text, true, false)
     }
 
     /// Queries the body.
     #[must_use]
     pub fn body(text: &[u8]) -> Self {
-        Self::new(text, (false, true)).or_word(text)
+        Self::new(text, false, true).or_word(text)
     }
 
     /// Queries the header and body.
     #[must_use]
     pub fn anywhere(text: &[u8]) -> Self {
-        Self::new(text, (true, true)).or_word(text)
+        Self::new(text, true, true).or_word(text)
     }
 
-    fn new(text: &[u8], (in_header, in_body): (bool, bool)) -> Self {
+    fn new(text: &[u8], in_header: bool, in_body: bool) -> Self {
         Self {
             in_header,
             in_body,
@@ -104,7 +104,7 @@ impl IndexQuery {
 
     /// Queries the [recorded](crate::Grams::word) words of the header, the body or both.
     #[must_use]
-    pub fn word(test: Arc<dyn WordTest>, (in_header, in_body): (bool, bool)) -> Self {
+    pub fn word(test: Arc<dyn WordTest>, in_header: bool, in_body: bool) -> Self {
         Self {
             in_header,
             in_body,

@@ -31,7 +31,7 @@ fn add(index: &TextIndex, owner: OwnerKey, messages: &[(usize, &str, &str)]) {
     let mut change = index.change().unwrap();
     for (number, header, body) in messages {
         change
-            .add((owner, key(*number)), &text(header), &text(body))
+            .add(owner, key(*number), &text(header), &text(body))
             .unwrap();
     }
     change.commit().unwrap();
@@ -89,7 +89,7 @@ fn disk_backed_index_gives_the_same_results() {
     let root = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(root.path()).unwrap());
     let (directory, path) = (root.path().join("text"), DiskPath::new("text").unwrap());
-    let open = || TextIndex::open_on((&disk, &path), &directory, "a").unwrap();
+    let open = || TextIndex::open_on(&disk, &path, &directory, "a").unwrap();
     let index = open();
     add(&index, ANNA, &[(0, "SUBJECT: HELLO", "GOOD DAY")]);
     drop(index);
@@ -114,7 +114,7 @@ fn only_verbatim_words_are_certain() {
     grams.word("HELLO");
     grams.find_words("HEL\u{301}LO");
     let (mut change, other_form) = (index.change().unwrap(), grams.take());
-    change.add((ANNA, key(2)), &text(""), &other_form).unwrap();
+    change.add(ANNA, key(2), &text(""), &other_form).unwrap();
     change.commit().unwrap();
     let queries = [
         IndexQuery::anywhere(b"HELLO"),
@@ -129,7 +129,7 @@ fn only_verbatim_words_are_certain() {
         (0..3).filter(is_certain).collect::<Vec<_>>()
     });
     assert_eq!(certain, [vec![0], vec![], vec![0], vec![], vec![]]);
-    let word = IndexQuery::word(Arc::new(Beginning("HELL")), (true, true));
+    let word = IndexQuery::word(Arc::new(Beginning("HELL")), true, true);
     let lookup = index.lookup(ANNA, &[word]).unwrap();
     assert!(ruled_out(&lookup, 0, 0..3).is_empty());
 }
@@ -155,12 +155,13 @@ fn words_are_scoped_to_account_and_field() {
     add(&index, ANNA, &[(0, "HELLO", "GOOD DAY"), (1, "DAY", "")]);
     add(&index, ANNA, &[(2, "HE", "DAYS")]);
     add(&index, BERT, &[(3, "XYLOPHONE", "X")]);
-    let beginning = |text, place| IndexQuery::word(Arc::new(Beginning(text)), place);
+    let beginning =
+        |text, in_header, in_body| IndexQuery::word(Arc::new(Beginning(text)), in_header, in_body);
     let queries = [
-        beginning("D", (true, false)),
-        beginning("D", (false, true)),
-        beginning("D", (true, true)),
-        beginning("X", (true, true)),
+        beginning("D", true, false),
+        beginning("D", false, true),
+        beginning("D", true, true),
+        beginning("X", true, true),
         IndexQuery::header(b""),
     ];
     let lookup = index.lookup(ANNA, &queries).unwrap();
@@ -174,20 +175,20 @@ fn words_are_scoped_to_account_and_field() {
 /// Equality lets callers reuse results.
 #[test]
 fn queries_compare_by_content() {
-    let word = |text, place| IndexQuery::word(Arc::new(Beginning(text)), place);
+    let word = |text, in_header, in_body| IndexQuery::word(Arc::new(Beginning(text)), in_header, in_body);
     let queries = [
         IndexQuery::header(b"HELLO"),
         IndexQuery::body(b"HELLO"),
         IndexQuery::body(b"HELLOS"),
-        word("HELLO", (false, true)),
-        word("HELLO", (true, true)),
-        word("HELLOS", (true, true)),
+        word("HELLO", false, true),
+        word("HELLO", true, true),
+        word("HELLOS", true, true),
     ];
     for (index, query) in queries.iter().enumerate() {
         let same = queries.iter().position(|other| other == query);
         assert_eq!(same, Some(index), "{query:?}");
     }
-    assert_eq!(word("HELLO", (true, true)), word("HELLO", (true, true)));
+    assert_eq!(word("HELLO", true, true), word("HELLO", true, true));
 }
 
 #[test]
@@ -233,8 +234,7 @@ fn writer_of_discarded_index_cannot_affect_its_replacement() {
     TextIndex::remove(directory.path()).unwrap();
     assert!(!TextIndex::is_in(directory.path()));
     let new = open();
-    let message = (ANNA, key(1));
-    let changed = change.add(message, &text("A HEADER"), &text("A BODY"));
+    let changed = change.add(ANNA, key(1), &text("A HEADER"), &text("A BODY"));
     assert!(changed.and_then(|()| change.commit()).is_err());
     let lookup = old.lookup(ANNA, &[]).unwrap();
     assert!(lookup.knows(key(0)), "open readers keep working");

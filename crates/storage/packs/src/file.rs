@@ -170,8 +170,8 @@ impl FrameReader {
 ///
 /// # Errors
 /// [`Error::Damaged`]; no frames are returned in that case.
-pub fn read((key, kind): (Option<&SealKey>, Kind), name: &str, data: Bytes) -> Result<(FileId, Vec<Bytes>)> {
-    let mut frames = Frames::begin((key, kind), data).ok_or_else(|| Error::damaged(name, "header"))?;
+pub fn read(key: Option<&SealKey>, kind: Kind, name: &str, data: Bytes) -> Result<(FileId, Vec<Bytes>)> {
+    let mut frames = Frames::begin(key, kind, data).ok_or_else(|| Error::damaged(name, "header"))?;
     let mut contents = Vec::new();
     for content in frames.by_ref() {
         contents.push(content.ok_or_else(|| Error::damaged(name, "content"))?);
@@ -192,7 +192,7 @@ pub struct Frames {
 impl Frames {
     /// Returns `None` if the header is not valid for this kind of file.
     #[must_use]
-    pub fn begin((key, kind): (Option<&SealKey>, Kind), mut data: Bytes) -> Option<Self> {
+    pub fn begin(key: Option<&SealKey>, kind: Kind, mut data: Bytes) -> Option<Self> {
         let begins = data.get(..HEADER_BYTES)?;
         let id: FileId = begins.get(10..)?.try_into().ok()?;
         if begins != header(kind, key.is_some(), id) {
@@ -297,17 +297,17 @@ mod tests {
         let key = SealKey::from_key_file(&Zeroizing::new("0".repeat(32))).expect("a key");
         for key in [None, Some(&key)] {
             let whole = file(key, &contents);
-            let (_, read_back) = read((key, Kind::Log), "file", whole.clone()).expect("whole");
+            let (_, read_back) = read(key, Kind::Log, "file", whole.clone()).expect("whole");
             assert_eq!(read_back, contents);
             for at in 0..whole.len() {
                 let mut damaged = whole.to_vec();
                 damaged[at] ^= 1 << (at % 8);
-                assert!(read((key, Kind::Log), "file", damaged.into()).is_err(), "{at}");
-                assert!(read((key, Kind::Log), "file", whole.slice(..at)).is_err(), "{at}");
+                assert!(read(key, Kind::Log, "file", damaged.into()).is_err(), "{at}");
+                assert!(read(key, Kind::Log, "file", whole.slice(..at)).is_err(), "{at}");
             }
             let longer = [&whole[..], &[0]].concat();
-            assert!(read((key, Kind::Log), "file", longer.into()).is_err());
-            assert!(read((key, Kind::Run), "file", whole).is_err());
+            assert!(read(key, Kind::Log, "file", longer.into()).is_err());
+            assert!(read(key, Kind::Run, "file", whole).is_err());
         }
     }
 
@@ -320,7 +320,7 @@ mod tests {
             .position(|part| part == b"second")
             .expect("exists");
         damaged[at] = b'S';
-        let frames = Frames::begin((None, Kind::Log), damaged.into()).expect("a file");
+        let frames = Frames::begin(None, Kind::Log, damaged.into()).expect("a file");
         let read: Vec<_> = frames.collect();
         assert_eq!(
             read,

@@ -41,8 +41,10 @@ impl PackWriter {
 /// Opens consecutive frames, of which the first has the number `first`. Yields `None` for each body that is damaged, cut off
 /// or another than its row says.
 pub fn open<'a>(
-    (id, key): (PackId, &PackKey),
-    (first, bodies): (u32, &'a [PackedBody]),
+    id: PackId,
+    key: &PackKey,
+    first: u32,
+    bodies: &'a [PackedBody],
     mut frames: Bytes,
 ) -> impl Iterator<Item = Option<(BlobId, Bytes)>> + use<'a> {
     let reader = FrameReader::new(Some(&SealKey::from_secret(&key.0)), Kind::Mail, id.0);
@@ -57,7 +59,7 @@ pub fn open<'a>(
 /// Returns whether the frames of a whole pack hold every body that its row names.
 #[must_use]
 pub fn is_intact(id: PackId, contents: &PackContents, frames: Bytes) -> bool {
-    let mut bodies = open((id, &contents.key), (0, &contents.bodies), frames).zip(&contents.bodies);
+    let mut bodies = open(id, &contents.key, 0, &contents.bodies, frames).zip(&contents.bodies);
     bodies.all(|(body, row)| body.is_some() || row.name == BodyName::RETURNED)
 }
 
@@ -80,24 +82,24 @@ mod tests {
         });
         let frames = writer.finish().slice(HEADER_BYTES..);
         assert!(frames.len() < 200 && !frames.windows(5).any(|part| part == b"first"));
-        let count = |pack, frames: Bytes| {
-            let opened = open(pack, (0, &rows), frames).zip(bodies);
+        let count = |id, key, frames: Bytes| {
+            let opened = open(id, key, 0, &rows, frames).zip(bodies);
             let intact = opened.filter_map(|(opened, body)| Some((opened?.1, body)));
             intact.inspect(|(opened, body)| assert_eq!(opened, body)).count()
         };
-        assert_eq!(count((ID, &KEY), frames.clone()), 3);
-        assert_eq!(count((PackId([3; 16]), &KEY), frames.clone()), 0);
-        assert_eq!(count((ID, &PackKey([3; 32])), frames.clone()), 0);
+        assert_eq!(count(ID, &KEY, frames.clone()), 3);
+        assert_eq!(count(PackId([3; 16]), &KEY, frames.clone()), 0);
+        assert_eq!(count(ID, &PackKey([3; 32]), frames.clone()), 0);
         for at in 0..rows.iter().map(|row| row.frame_bytes as usize).sum() {
             let mut damaged = frames.to_vec();
             damaged[at] ^= 1;
-            assert_eq!(count((ID, &KEY), damaged.into()), 2, "{at}");
-            assert!(count((ID, &KEY), frames.slice(..at)) < 3, "{at}");
+            assert_eq!(count(ID, &KEY, damaged.into()), 2, "{at}");
+            assert!(count(ID, &KEY, frames.slice(..at)) < 3, "{at}");
         }
         let renamed = [PackedBody {
             name: rows[1].name,
             ..rows[0]
         }];
-        assert_eq!(open((ID, &KEY), (0, &renamed), frames).next(), Some(None));
+        assert_eq!(open(ID, &KEY, 0, &renamed, frames).next(), Some(None));
     }
 }

@@ -247,7 +247,8 @@ impl ClusterTls {
     pub async fn connect<IO>(
         &self,
         io: IO,
-        (address, expected): (&str, &ExpectedPeer),
+        address: &str,
+        expected: &ExpectedPeer,
         deadline: Duration,
     ) -> Result<TlsStream<IO>, TlsError>
     where
@@ -301,7 +302,7 @@ impl ClusterTls {
         let leaf = chain.first().ok_or(IdentityError::Missing)?;
         let peer = PeerIdentity::from_certificate(leaf)?;
         let chain = chain.iter().map(|der| der.clone().into_owned()).collect();
-        let watched = self.connections.add((side, peer.clone()), chain, self.time());
+        let watched = self.connections.add(side, peer.clone(), chain, self.time());
         // The trusted CAs may have changed during the handshake, before this connection was registered.
         let current = self.current.load_full();
         if !Arc::ptr_eq(&current, verified_with) && !current.admits(watched.admitted()) {

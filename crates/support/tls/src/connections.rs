@@ -53,7 +53,8 @@ impl std::fmt::Debug for Registration {
 impl OpenConnections {
     pub(crate) fn add(
         &self,
-        (side, identity): (Side, PeerIdentity),
+        side: Side,
+        identity: PeerIdentity,
         chain: Vec<CertificateDer<'static>>,
         at: UnixTime,
     ) -> Registration {

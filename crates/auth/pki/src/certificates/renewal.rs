@@ -229,7 +229,7 @@ mod tests {
             node: Some(node),
         };
         let (called, accepted) = tokio::join!(
-            proxy.connect(near, ("node-1:7700", &expected), DEADLINE),
+            proxy.connect(near, "node-1:7700", &expected, DEADLINE),
             storage.accept(far, from, DEADLINE)
         );
         let day = calendar.0.load(Ordering::Relaxed);

@@ -98,7 +98,8 @@ impl ScramServer {
     pub(crate) fn new(
         first: &ClientFirst,
         expected_binding: Vec<u8>,
-        (chosen, others): (Candidate, Vec<Candidate>),
+        chosen: Candidate,
+        others: Vec<Candidate>,
         nonce: &ServerNonce,
     ) -> Self {
         let verifier = &chosen.1;

@@ -26,7 +26,8 @@ pub(super) async fn salvage(
     node: &Node,
     info: &AccountInfo,
     root: &Path,
-    (mode, since): (Mode, Option<Timestamp>),
+    mode: Mode,
+    since: Option<Timestamp>,
     may_lack_bodies: bool,
 ) -> Option<(PathBuf, Report)> {
     let account = &info.account;
@@ -60,9 +61,11 @@ pub(super) async fn salvage(
         Ok(stored) => {
             report = write(
                 node,
-                (account.id, &stored),
+                account.id,
+                &stored,
                 &target(&directory),
-                (mode, since.is_none()),
+                mode,
+                since.is_none(),
                 may_lack_bodies,
             )
             .await
@@ -76,9 +79,11 @@ pub(super) async fn salvage(
 /// Writes what can be read of an account, and reports the rest.
 async fn write(
     node: &Node,
-    (account, stored): (AccountId, &[StoredMailbox]),
+    account: AccountId,
+    stored: &[StoredMailbox],
     target: &FileTarget,
-    (mode, has_extras): (Mode, bool),
+    mode: Mode,
+    has_extras: bool,
     may_lack_bodies: bool,
 ) -> Report {
     let mut report = Report {

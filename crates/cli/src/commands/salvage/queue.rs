@@ -30,7 +30,7 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
             .to
             .join(DIRECTORY)
             .join(format!("{account}-{}.eml", message.number));
-        let finding = match write(node, (account, &message), (!salvage.dry_run).then_some(&*file)).await {
+        let finding = match write(node, account, &message, (!salvage.dry_run).then_some(&*file)).await {
             Ok(()) => Finding::skipped(
                 file.display(),
                 format!(
@@ -50,7 +50,8 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
 
 async fn write(
     node: &Node,
-    (account, message): (AccountId, &QueuedMessage),
+    account: AccountId,
+    message: &QueuedMessage,
     file: Option<&Path>,
 ) -> io::Result<()> {
     let content = match &message.content {

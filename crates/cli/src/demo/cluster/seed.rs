@@ -59,7 +59,7 @@ pub async fn seed(context: &ProcessContext, admin_socket: Option<&Path>) -> Resu
     health::wait(admin_socket).await;
     let password = account::password(&context.data)?;
     let delivery = connections::router(context, Role::Lmtp, None)?;
-    if populate(&context.data, (&router, &delivery), &password).await? {
+    if populate(&context.data, &router, &delivery, &password).await? {
         // One node may still lack the mail.
         health::wait(admin_socket).await;
     }

@@ -144,7 +144,7 @@ impl SharedContext {
         Box::pin(async move {
             let task_guards = TaskGuards::default();
             let (mut machine, mut log_store) = self
-                .storage((id, replica), machine, task_guards.task_guard())
+                .storage(id, replica, machine, task_guards.task_guard())
                 .await?;
             recover(id, &mut log_store, &machine, GapPolicy::Refuse).await?;
             let startup_state = startup_state(&mut log_store, &mut machine, replica).await?;
@@ -158,8 +158,15 @@ impl SharedContext {
             let fence = Fence::default();
             let history = Arc::clone(&log_store.history);
             let silence = Arc::default();
-            let shared = (fence.clone(), Arc::clone(&silence), Arc::clone(&history));
-            let network = PeerNetwork::new((id, replica), self, shared, task_guards.task_guard());
+            let network = PeerNetwork::new(
+                id,
+                replica,
+                self,
+                fence.clone(),
+                Arc::clone(&silence),
+                Arc::clone(&history),
+                task_guards.task_guard(),
+            );
             let held = machine.with_task_guard(task_guards.task_guard());
             let built = Raft::build(replica, config, network, log_store, held);
             let built = uptime::run_with(Arc::clone(&self.uptime), built).await;
@@ -185,13 +192,14 @@ impl SharedContext {
     /// Recovers a stopped replica's storage without starting it.
     pub(crate) fn recover(
         &self,
-        (id, replica): (GroupId, ReplicaId),
+        id: GroupId,
+        replica: ReplicaId,
         machine: Arc<dyn ErasedMachine>,
         policy: GapPolicy,
     ) -> BoxFuture<'_, Result<Option<LogGap>>> {
         Box::pin(async move {
             let task_guard = TaskGuards::default().task_guard();
-            let (machine, mut log_store) = self.storage((id, replica), machine, task_guard).await?;
+            let (machine, mut log_store) = self.storage(id, replica, machine, task_guard).await?;
             recover(id, &mut log_store, &machine, policy).await
         })
     }
@@ -228,7 +236,8 @@ impl SharedContext {
     /// replica never sees its predecessor's state.
     async fn storage(
         &self,
-        (id, replica): (GroupId, ReplicaId),
+        id: GroupId,
+        replica: ReplicaId,
         machine: Arc<dyn ErasedMachine>,
         task_guard: TaskGuard,
     ) -> Result<(StateMachine, LogStore)> {

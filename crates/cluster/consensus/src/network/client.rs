@@ -74,9 +74,12 @@ pub(crate) struct PeerClient {
 impl PeerNetwork {
     /// Creates the network of one replica. Snapshots share the node's rate limit.
     pub(crate) fn new(
-        (group, replica): (GroupId, ReplicaId),
+        group: GroupId,
+        replica: ReplicaId,
         parts: &SharedContext,
-        (fence, silence, history): (Fence, Arc<Mutex<HeartbeatPause>>, Arc<History>),
+        fence: Fence,
+        silence: Arc<Mutex<HeartbeatPause>>,
+        history: Arc<History>,
         task_guard: TaskGuard,
     ) -> Self {
         Self {

@@ -30,7 +30,8 @@ impl LeaderBalancer {
         &mut self,
         now: Instant,
         ready: &BTreeMap<GroupId, ReplicaId>,
-        (settled, interval): (Duration, Duration),
+        settled: Duration,
+        interval: Duration,
     ) -> Option<(GroupId, ReplicaId)> {
         self.ready
             .retain(|group, (replica, _)| ready.get(group) == Some(replica));
@@ -59,7 +60,8 @@ impl LeaderBalancer {
 mod tests {
     use super::*;
 
-    const TIMES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(1));
+    const SETTLED: Duration = Duration::from_secs(5);
+    const INTERVAL: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
     async fn groups_are_transferred_one_at_a_time_after_a_delay() {
@@ -69,7 +71,7 @@ mod tests {
         let mut handed_over = Vec::new();
         for tenths in 0..75 {
             let now = begun + Duration::from_millis(tenths * 100);
-            if let Some((group, _)) = balance.choose(now, &ready, TIMES) {
+            if let Some((group, _)) = balance.choose(now, &ready, SETTLED, INTERVAL) {
                 handed_over.push((tenths, group.0));
             }
         }
@@ -82,14 +84,14 @@ mod tests {
         let mut balance = LeaderBalancer::new(begun);
         let ready = BTreeMap::from([(GroupId(1), ReplicaId(9))]);
         let at = |seconds| begun + Duration::from_secs(seconds);
-        assert_eq!(balance.choose(at(0), &ready, TIMES), None);
-        assert_eq!(balance.choose(at(4), &BTreeMap::new(), TIMES), None);
-        assert_eq!(balance.choose(at(5), &ready, TIMES), None);
-        assert_eq!(balance.choose(at(9), &ready, TIMES), None);
+        assert_eq!(balance.choose(at(0), &ready, SETTLED, INTERVAL), None);
+        assert_eq!(balance.choose(at(4), &BTreeMap::new(), SETTLED, INTERVAL), None);
+        assert_eq!(balance.choose(at(5), &ready, SETTLED, INTERVAL), None);
+        assert_eq!(balance.choose(at(9), &ready, SETTLED, INTERVAL), None);
         let other = BTreeMap::from([(GroupId(1), ReplicaId(8))]);
-        assert_eq!(balance.choose(at(10), &other, TIMES), None);
+        assert_eq!(balance.choose(at(10), &other, SETTLED, INTERVAL), None);
         assert_eq!(
-            balance.choose(at(15), &other, TIMES),
+            balance.choose(at(15), &other, SETTLED, INTERVAL),
             Some((GroupId(1), ReplicaId(8)))
         );
     }

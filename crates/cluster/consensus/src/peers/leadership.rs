@@ -80,8 +80,12 @@ impl Peers {
         balance: &mut LeaderBalancer,
         ready: &BTreeMap<GroupId, ReplicaId>,
     ) -> Option<BoxFuture<'static, ()>> {
-        let times = (self.options.balance_after, self.options.balance_interval);
-        let (group, to) = balance.choose(Instant::now(), ready, times)?;
+        let (group, to) = balance.choose(
+            Instant::now(),
+            ready,
+            self.options.balance_after,
+            self.options.balance_interval,
+        )?;
         let group = self.monitored.read().get(&group).cloned()?;
         tracing::info!(
             group = group.group().0,

@@ -80,7 +80,7 @@ async fn last_replica_continues_alone_with_a_log_that_is_behind() {
         let (node, replica) = (cluster.node(number), ReplicaId(number));
         let skipped = node
             .groups
-            .recover((GROUP, replica), Arc::default(), GapPolicy::Refuse)
+            .recover(GROUP, replica, Arc::default(), GapPolicy::Refuse)
             .await;
         assert_eq!(skipped.expect("recovered"), None);
         node.groups.force_single_voter(replica, 0).await.expect("durable");
@@ -140,7 +140,7 @@ async fn gap_without_tables_is_refused_unless_it_is_skipped() {
     );
     let skipped = node
         .groups
-        .recover((GROUP, ReplicaId(1)), Arc::default(), GapPolicy::Skip)
+        .recover(GROUP, ReplicaId(1), Arc::default(), GapPolicy::Skip)
         .await;
     assert_eq!(skipped.expect("recovered"), Some(gap));
     node.start().await.expect("started");

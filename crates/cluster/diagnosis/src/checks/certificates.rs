@@ -70,18 +70,18 @@ fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
             "config check",
         ),
         "authority" => at_ca("Rotate the CA; each step names the next.", "facteur pki replace authority prepare --directory .".to_owned()),
-        role => reissue(process, (role, subject), "The process loads it within a minute."),
+        role => reissue(process, role, subject, "The process loads it within a minute."),
     }
 }
 
 /// Returns the fix for a storage node whose handshakes fail.
 pub(super) fn reissue_rejected(node: &Process) -> Fix {
     let then = "Its `ca.pem` must be the cluster's too. Then restart it.";
-    reissue(node, ("storage", &node.name), then)
+    reissue(node, "storage", &node.name, then)
 }
 
 /// Returns how to get a process a current certificate from the cluster's CA. Typed in the wrong place, the command fails.
-fn reissue(process: &Process, (role, subject): (&str, &str), then: &str) -> Fix {
+fn reissue(process: &Process, role: &str, subject: &str, then: &str) -> Fix {
     match process.pod {
         Some(_) => at_ca(
             &format!(

@@ -76,7 +76,7 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
         let Some(replica) = placed.on(id).filter(|replica| !is_moving(*replica)) else {
             continue;
         };
-        match state.voter(*group, (replica, id)) {
+        match state.voter(*group, replica, id) {
             Voter::Complete => {}
             // This is a finding of its own.
             Voter::Behind if state.has_diverged(*group, id) => {}

@@ -109,7 +109,7 @@ impl Controller {
                     }
                 }
                 Step::Finish if group.change.is_none() => return Ok(Progress::Agrees),
-                Step::Finish => return self.finish(earlier, (id, group), &leader).await,
+                Step::Finish => return self.finish(earlier, id, group, &leader).await,
             }
         }
         Ok(Progress::Continues)
@@ -130,7 +130,8 @@ impl Controller {
     async fn finish(
         &self,
         earlier: &Topology,
-        (id, group): (GroupId, &Group),
+        id: GroupId,
+        group: &Group,
         leader: &GroupLeader,
     ) -> Result<Progress, StoreError> {
         let has_no_new_slots =

@@ -68,7 +68,7 @@ async fn decided(
 ) -> Option<JoinDecision> {
     let nodes = Arc::new(Others(others.to_vec()));
     let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
-    let joining = JoiningNode::new("node-1", listed, has_only_seeds, (&access, &*nodes));
+    let joining = JoiningNode::new("node-1", listed, has_only_seeds, &access, &*nodes);
     joining
         .bootstrap_requested
         .store(bootstrap_requested, Ordering::Relaxed);
@@ -103,7 +103,7 @@ async fn node_that_may_have_lost_its_volume_bootstraps_only_with_all_others() {
         for (other, bootstraps) in [("node-4", false), ("node-3", true)] {
             let nodes = Arc::new(Others(vec![blank("node-2"), blank(other)]));
             let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
-            let joining = JoiningNode::new("node-1", Some(three()), false, (&access, &*nodes))
+            let joining = JoiningNode::new("node-1", Some(three()), false, &access, &*nodes)
                 .replacing_lost_disk(replaces)
                 .with_signs(has_seen, || false);
             let decided = tokio::time::timeout(Duration::from_secs(60), joining.discover_cluster()).await;
@@ -143,7 +143,7 @@ async fn wiped_node_reports_why_it_cannot_join() {
     let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
     let reason = parking_lot::Mutex::new(String::new());
     let report = |new: &str| new.clone_into(&mut reason.lock());
-    let joining = JoiningNode::new("node-1", Some(three()), false, (&access, &*nodes)).reporting_to(&report);
+    let joining = JoiningNode::new("node-1", Some(three()), false, &access, &*nodes).reporting_to(&report);
     let announcement = Announcement {
         name: "node-1".into(),
         address: String::new(),

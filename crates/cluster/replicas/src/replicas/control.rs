@@ -70,7 +70,7 @@ impl Replicas {
             .iter()
             .filter(|(replica, _)| !is_swap && !status.voters.contains(replica))
         {
-            self.check_complete(id, (*replica, *node), upto).await?;
+            self.check_complete(id, *replica, *node, upto).await?;
         }
         self.check_quorum_complete(id, &members, upto).await
     }

@@ -39,9 +39,9 @@ impl Replicas {
         let mut gaps = BTreeMap::new();
         for (group, replica) in placement.here() {
             let failed = |source| StartError::Replica { group, source };
-            let mut recovered = self.recover((group, replica), policy).await;
+            let mut recovered = self.recover(group, replica, policy).await;
             if self.rebuild_lost(&recovered).await.map_err(failed)? {
-                recovered = self.recover((group, replica), policy).await;
+                recovered = self.recover(group, replica, policy).await;
             }
             gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
         }
@@ -58,19 +58,20 @@ impl Replicas {
 
     pub(super) async fn recover(
         &self,
-        replica: (GroupId, ReplicaId),
+        group: GroupId,
+        replica: ReplicaId,
         policy: GapPolicy,
     ) -> Result<Option<LogGap>, Error> {
         let inner = &self.inner;
-        if replica.0 == TOPOLOGY {
+        if group == TOPOLOGY {
             inner
                 .topology
-                .recover(replica, Arc::new(TopologyMachine), policy)
+                .recover(group, replica, Arc::new(TopologyMachine), policy)
                 .await
         } else {
             inner
                 .groups
-                .recover(replica, Arc::clone(&inner.machine), policy)
+                .recover(group, replica, Arc::clone(&inner.machine), policy)
                 .await
         }
     }

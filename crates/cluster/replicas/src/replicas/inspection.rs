@@ -61,7 +61,7 @@ impl Replicas {
     ) -> Result<(), StoreError> {
         let checks = voters
             .iter()
-            .map(|(replica, node)| self.check_complete(id, (*replica, *node), upto));
+            .map(|(replica, node)| self.check_complete(id, *replica, *node, upto));
         let mut checks: FuturesUnordered<_> = checks.collect();
         let mut complete = 0;
         while let Some(checked) = checks.next().await {
@@ -77,7 +77,8 @@ impl Replicas {
     pub(super) async fn check_complete(
         &self,
         id: GroupId,
-        (replica, node): (ReplicaId, NodeId),
+        replica: ReplicaId,
+        node: NodeId,
         upto: u64,
     ) -> Result<(), StoreError> {
         let unreachable = StoreError::unavailable("the new voter's node is unreachable");

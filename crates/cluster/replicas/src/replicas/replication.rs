@@ -66,7 +66,8 @@ impl Replicas {
 /// Runs a query if the group serves the slot; otherwise returns the error to report.
 fn query_if_owned(
     slot: Option<Slot>,
-    (header, rows): (&dyn ReadRows, &dyn ReadRows),
+    header: &dyn ReadRows,
+    rows: &dyn ReadRows,
     query: impl FnOnce(&dyn ReadRows),
 ) -> Result<Option<StoreError>, TableError> {
     if let Some(slot) = slot
@@ -156,7 +157,7 @@ impl Replication for Replicas {
         let group = self.group(group)?;
         let slot = subject.slot();
         let asked = group.read_with_header(mail_subject(subject), effort, move |header, rows| {
-            query_if_owned(slot, (header, rows), query)
+            query_if_owned(slot, header, rows, query)
         });
         let refused = asked.await.map_err(|error| self.store_error(&error))?;
         refused.map_err(StoreError::from)?.map_or(Ok(()), Err)
@@ -171,7 +172,7 @@ impl Replication for Replicas {
         let asked = self
             .group(group)?
             .read_blocking(&mail_subject(subject), |header, rows| {
-                query_if_owned(subject.slot(), (header, rows), query)
+                query_if_owned(subject.slot(), header, rows, query)
             });
         let refused = asked.map_err(|error| self.store_error(&error))?;
         refused.map_err(StoreError::from)?.map_or(Ok(()), Err)

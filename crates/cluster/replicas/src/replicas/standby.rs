@@ -71,7 +71,7 @@ impl Replicas {
                     target.into_iter().for_each(|target| targets.add(id, target));
                     if busy.insert(id) {
                         steps.push(async move {
-                            if let Err(error) = self.catch_up((id, &group), targets, refills).await {
+                            if let Err(error) = self.catch_up(id, &group, targets, refills).await {
                                 tracing::debug!(group = id.0, %error, "failed to fill a standby; retrying");
                             }
                             id
@@ -129,7 +129,8 @@ impl Replicas {
     /// Fetches the bodies of the entries that have arrived, and records the newest target that the standby has reached with them.
     async fn catch_up(
         &self,
-        (id, group): (GroupId, &AnyGroup),
+        id: GroupId,
+        group: &AnyGroup,
         targets: &Targets,
         refills: &Semaphore,
     ) -> Result<(), StoreError> {

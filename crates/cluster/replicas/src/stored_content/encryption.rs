@@ -49,7 +49,7 @@ pub fn body_blob_ids<'a>(
 ) -> impl Iterator<Item = BlobId> + 'a {
     let plain = BlobId::of(message);
     let size = u32::try_from(message.len()).unwrap_or(u32::MAX);
-    let sealed = move |key| BlobId::of(&cipher_for((owner, key), plain, size).seal(0, message));
+    let sealed = move |key| BlobId::of(&cipher_for(owner, key, plain, size).seal(0, message));
     keys.iter().map(sealed).chain([plain])
 }
 
@@ -58,19 +58,20 @@ fn cipher_of(header: BodyHeader, keys: &[BodyKey]) -> Option<BodyCipher> {
     Some(BodyCipher::of(header, &key.secret))
 }
 
-pub(super) fn cipher_for((owner, key): (AccountId, &BodyKey), blob: BlobId, size: u32) -> BodyCipher {
-    BodyCipher::for_message(owner.0, (key.number.0, &key.secret), (&blob.0, size))
+pub(super) fn cipher_for(owner: AccountId, key: &BodyKey, blob: BlobId, size: u32) -> BodyCipher {
+    BodyCipher::for_message(owner.0, key.number.0, &key.secret, &blob.0, size)
 }
 
 /// Encrypts an inline blob. Its summary is unchanged.
 pub(super) fn encrypt_inline(
     plain: &InlineBlob,
-    owner: (AccountId, &BodyKey),
+    owner: AccountId,
+    key: &BodyKey,
 ) -> Result<InlineBlob, StoreError> {
     let (packed, _) = inline_blobs::unpack(plain);
     let data = packed.unpack().ok_or(StoreError::ContentUnavailable)?;
     let sealed = PackedBlob::of(
-        &cipher_for(owner, plain.blob, plain.size).seal(0, &data),
+        &cipher_for(owner, key, plain.blob, plain.size).seal(0, &data),
         blobstore::Packing::Zstd,
     );
     Ok(InlineBlob {
@@ -133,8 +134,10 @@ impl StoredContent {
     /// Blocks.
     pub(super) fn read_encrypted(
         &self,
-        (group, blob): (GroupId, BlobId),
-        (header, prefix): (BodyHeader, &[u8]),
+        group: GroupId,
+        blob: BlobId,
+        header: BodyHeader,
+        prefix: &[u8],
         range: &Range<u64>,
     ) -> Result<Bytes, StoreError> {
         // A follower may not have applied the key yet; the caller tries another replica.
@@ -159,20 +162,21 @@ impl StoredContent {
         &self,
         group: GroupId,
         blob: BlobId,
-        owner: (AccountId, &BodyKey),
+        owner: AccountId,
+        key: &BodyKey,
     ) -> Result<BlobId, StoreError> {
         let (header, size) = self.inspect(group, blob).await?;
-        if header.is_some_and(|header| header.owner == owner.0.0) {
+        if header.is_some_and(|header| header.owner == owner.0) {
             return Ok(blob);
         }
-        self.store_again(group, (blob, size), Some(cipher_for(owner, blob, size)))
+        self.store_again(group, blob, size, Some(cipher_for(owner, key, blob, size)))
             .await
     }
 
     /// See [`Content::decrypt`](crate::Content::decrypt).
     pub(super) async fn store_decrypted(&self, group: GroupId, blob: BlobId) -> Result<BlobId, StoreError> {
         match self.inspect(group, blob).await? {
-            (Some(_), size) => self.store_again(group, (blob, size), None).await,
+            (Some(_), size) => self.store_again(group, blob, size, None).await,
             (None, _) => Ok(blob),
         }
     }
@@ -202,7 +206,8 @@ impl StoredContent {
     pub(super) async fn store_again(
         &self,
         group: GroupId,
-        (blob, size): (BlobId, u32),
+        blob: BlobId,
+        size: u32,
         cipher: Option<BodyCipher>,
     ) -> Result<BlobId, StoreError> {
         let size = u64::from(size);

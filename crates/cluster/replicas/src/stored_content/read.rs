@@ -46,14 +46,14 @@ impl StoredContent {
         const FIRST_CHUNK: u64 = blobstore::CHUNK_BYTES as u64;
         if range.start >= FIRST_CHUNK {
             return match self.header(group, blob)? {
-                Some(header) => self.read_encrypted((group, blob), (header, &[]), &range),
+                Some(header) => self.read_encrypted(group, blob, header, &[], &range),
                 None => self.read_stored(group, blob, range),
             };
         }
         // The store reads whole chunks, so checking for an encryption header is free.
         let prefix = self.read_stored(group, blob, 0..range.end.max(FIRST_CHUNK))?;
         if let Some(header) = BodyHeader::parse(&prefix) {
-            return self.read_encrypted((group, blob), (header, &prefix), &range);
+            return self.read_encrypted(group, blob, header, &prefix, &range);
         }
         let clamp = |at: u64| usize::try_from(at).map_or(prefix.len(), |at| at.min(prefix.len()));
         Ok(prefix.slice(clamp(range.start)..clamp(range.end)))

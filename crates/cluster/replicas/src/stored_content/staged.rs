@@ -61,7 +61,7 @@ impl BlobUpload for StagedUpload {
         } = *self;
         let mut local = local.ok_or(StoreError::OutcomeUnknown)?;
         let size = u32::try_from(local.upload.len()).map_err(|_| Rejection::MessageTooLarge)?;
-        let cipher = cipher_for((account, &key), BlobId(local.upload.id().0), size);
+        let cipher = cipher_for(account, &key, BlobId(local.upload.id().0), size);
         let blob = match local.upload.end() {
             Some(message) => {
                 drop(local);
@@ -74,7 +74,7 @@ impl BlobUpload for StagedUpload {
                 let plain = content
                     .while_leader(group, local.finish_without_summary(&content))
                     .await?;
-                content.store_again(group, (plain, size), Some(cipher)).await?
+                content.store_again(group, plain, size, Some(cipher)).await?
             }
         };
         Ok(StoredBlob { blob, size })

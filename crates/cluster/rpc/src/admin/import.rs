@@ -43,7 +43,8 @@ calls! {
             mailbox: MailboxId,
             messages: Vec<MessageWithContent>,
         ) -> Result<ImportReply, StoreError> {
-            batches::send(&self.messages, (account.clone(), mailbox, None), messages).await
+            let destination = batches::Destination { account: account.clone(), mailbox, origin: None };
+            batches::send(&self.messages, destination, messages).await
         }
 
         async fn import_changes(
@@ -78,7 +79,8 @@ calls! {
                     decoded(self.messages.call(proto::import::IMPORT_STEP, request).await?)
                 }
                 Err((origin, mailbox, messages)) => {
-                    batches::send(&self.messages, (account.clone(), mailbox, Some(origin)), messages).await
+                    let destination = batches::Destination { account: account.clone(), mailbox, origin: Some(origin) };
+                    batches::send(&self.messages, destination, messages).await
                 }
             }
         }

@@ -88,22 +88,28 @@ fn chunks(reader: impl AsyncRead) -> impl Stream<Item = Bytes> {
     ReaderStream::with_capacity(reader, CHUNK_BYTES).filter_map(|chunk| ready(chunk.ok()))
 }
 
+/// What the relay needs to open a tunnel.
+#[derive(Clone)]
+struct RelayState {
+    nodes: NodeAddresses,
+    /// One permit for each tunnel that may still be opened.
+    tunnels: Arc<Semaphore>,
+}
+
 pub(super) fn serve(services: &mut Services, nodes: NodeAddresses) {
-    Service::new(services, (nodes, Arc::new(Semaphore::new(TUNNELS_MAX)))).route(
-        proto::links::RELAY,
-        Access::Lookup,
-        relay,
-    );
+    let tunnels = Arc::new(Semaphore::new(TUNNELS_MAX));
+    Service::new(services, RelayState { nodes, tunnels }).route(proto::links::RELAY, Access::Lookup, relay);
 }
 
 async fn relay(
-    (nodes, tunnels): (NodeAddresses, Arc<Semaphore>),
+    state: RelayState,
     context: Context,
     mut requests: Streamed<RelayRequest>,
 ) -> Result<Streamed<RelayResponse>, CallError> {
     let node = requests.message().await?.unwrap_or_default().node;
-    let address = nodes(&node).ok_or_else(|| Status::not_found("no such storage node"))?;
-    let permit = tunnels
+    let address = (state.nodes)(&node).ok_or_else(|| Status::not_found("no such storage node"))?;
+    let permit = state
+        .tunnels
         .try_acquire_owned()
         .map_err(|_| Status::resource_exhausted("too many relayed connections"))?;
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;

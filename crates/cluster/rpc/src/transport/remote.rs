@@ -72,7 +72,7 @@ impl Remote {
         let tunnel = Either::Right(detour.open(node).await?);
         Ok(Coalescing::new(
             self.cluster
-                .connect(tunnel, (&self.address, &self.peer), DIAL_HANDSHAKE_TIMEOUT)
+                .connect(tunnel, &self.address, &self.peer, DIAL_HANDSHAKE_TIMEOUT)
                 .await?,
         ))
     }
@@ -84,11 +84,7 @@ impl Remote {
         socket.set_nodelay(true)?;
         let stream = self
             .cluster
-            .connect(
-                Either::Left(socket),
-                (&address, &self.peer),
-                DIAL_HANDSHAKE_TIMEOUT,
-            )
+            .connect(Either::Left(socket), &address, &self.peer, DIAL_HANDSHAKE_TIMEOUT)
             .await?;
         if let Some(identity) = stream.peer_identity() {
             self.book.record_reached(identity.node.as_str(), &address);

@@ -35,7 +35,7 @@ pub(super) async fn call(caller: &tls::ClusterTls, socket: DuplexStream) -> End 
         node: None,
     };
     caller
-        .connect(socket, ("there:7700", &anyone), remote::DIAL_HANDSHAKE_TIMEOUT)
+        .connect(socket, "there:7700", &anyone, remote::DIAL_HANDSHAKE_TIMEOUT)
         .await
 }
 

@@ -23,7 +23,8 @@ pub(crate) fn write_body(
     out: &mut Vec<u8>,
     message: MessageSource<'_>,
     nodes: &[Node],
-    (form, revision): (Form, Revision),
+    form: Form,
+    revision: Revision,
 ) {
     let mut writer = Writer {
         out,

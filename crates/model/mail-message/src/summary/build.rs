@@ -63,7 +63,7 @@ fn sections<'h>(
     envelope.write(&mut envelope_bytes, &mut budget);
     let body = |form| {
         let mut out = Vec::with_capacity(SECTION_BYTES);
-        write_body(&mut out, message, nodes, (form, Revision::Rev1));
+        write_body(&mut out, message, nodes, form, Revision::Rev1);
         out
     };
     let (part_records, part_names) = parts::write(nodes);

@@ -36,7 +36,7 @@ pub(super) fn write(message: MessageSource<'_>, nodes: &[Node]) -> Vec<u8> {
     let nodes = scan(message, Revision::Rev2);
     let body = |form| {
         let mut out = Vec::new();
-        write_body(&mut out, message, &nodes, (form, Revision::Rev2));
+        write_body(&mut out, message, &nodes, form, Revision::Rev2);
         out
     };
     let (records, names) = parts::write(&nodes);

@@ -150,7 +150,7 @@ impl MarkupFilter {
             (State::Declaration, _) => self.kept(next, State::Declaration),
             (State::Comment(hyphens), '-') => State::Comment(2.min(hyphens + 1)),
             (State::Comment(_), _) => State::Comment(0),
-            (State::Raw(end, matched), _) => self.raw((end, matched), next),
+            (State::Raw(end, matched), _) => self.raw(end, matched, next),
         }
     }
 
@@ -176,7 +176,7 @@ impl MarkupFilter {
         }
     }
 
-    fn raw(&mut self, (end, matched): (&'static str, usize), next: char) -> State {
+    fn raw(&mut self, end: &'static str, matched: usize, next: char) -> State {
         if !end
             .get(matched..)
             .is_some_and(|rest| rest.starts_with(next.to_ascii_lowercase()))

@@ -65,7 +65,7 @@ impl TransferDecoder {
             State::Identity => out.extend_from_slice(bytes),
             State::Base64 { bits, count } => {
                 for &byte in bytes {
-                    base64_digit(byte, (bits, count), out);
+                    base64_digit(byte, bits, count, out);
                 }
             }
             State::QuotedPrintable(escape) => {
@@ -87,7 +87,7 @@ impl TransferDecoder {
 
 /// RFC 2045 §6.8: bytes outside the alphabet are ignored. Padding starts a new quantum, because some senders
 /// concatenate encoded chunks.
-fn base64_digit(byte: u8, (bits, count): (&mut u32, &mut u32), out: &mut Vec<u8>) {
+fn base64_digit(byte: u8, bits: &mut u32, count: &mut u32, out: &mut Vec<u8>) {
     if byte == b'=' {
         *bits = 0;
         *count = 0;

@@ -33,7 +33,8 @@ pub(super) const PAST_RESTORE: AccountState = AccountState::Removed {
 /// later account with the same name assigns greater values.
 pub(super) fn workspace_for<'a>(
     rows: &'a dyn Rows,
-    (id, account): (AccountId, &NewAccount),
+    id: AccountId,
+    account: &NewAccount,
     time: Timestamp,
 ) -> Workspace<'a> {
     let profile = Profile {

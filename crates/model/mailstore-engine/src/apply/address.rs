@@ -16,7 +16,8 @@ pub(super) fn apply(
     rows: &mut dyn Rows,
     index: u64,
     time: Timestamp,
-    (address, command): (&Address, &AddressCommand),
+    address: &Address,
+    command: &AddressCommand,
 ) -> Result<Applied, ApplyError> {
     let row = rows
         .get(key::ADDRESS)?

@@ -37,7 +37,7 @@ pub(super) fn annotate(work: &mut Workspace<'_>, annotate: &Annotate) -> Result<
     let changes: BTreeMap<_, _> = changes.map(|change| (&change.entry, &change.value)).collect();
     let is_guest = work.origin == Some(Origin::User) && annotate.user != work.profile.id;
     if is_guest {
-        check_guest(work, (mailbox, annotate.user), &changes)?;
+        check_guest(work, mailbox, annotate.user, &changes)?;
     }
     let mut total_bytes = work.counters.annotation_bytes;
     for (entry, value) in changes {
@@ -81,7 +81,8 @@ fn cost(entry: &EntryName, value: &[u8]) -> u64 {
 /// Checks the changes of a user other than the owner against their limits on one mailbox. A reduction is never rejected.
 fn check_guest(
     work: &Workspace<'_>,
-    (mailbox, user): (Option<MailboxId>, AccountId),
+    mailbox: Option<MailboxId>,
+    user: AccountId,
     changes: &BTreeMap<&EntryName, &Option<Bytes>>,
 ) -> Result<(), Abort> {
     for author in [Some(user), None] {

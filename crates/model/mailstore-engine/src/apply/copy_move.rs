@@ -16,7 +16,8 @@ use mailstore::uid_set::UidSet;
 /// Copies messages: all or none (RFC 9051 §6.4.7). Flags, keywords, INTERNALDATE and EMAILID are kept.
 pub(super) fn copy(
     work: &mut Workspace<'_>,
-    (source, uids): (MailboxId, &UidSet),
+    source: MailboxId,
+    uids: &UidSet,
     target: &MailboxName,
     trash_allowance: QuotaUsage,
     requires_all: bool,

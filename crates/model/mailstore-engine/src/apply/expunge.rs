@@ -50,7 +50,7 @@ pub(super) fn marked(
 pub(super) fn expire(work: &mut Workspace<'_>, expire: &Expire) -> Result<Reply, Abort> {
     let id = expire.mailbox;
     virtual_mailbox::check_real(work, id)?;
-    let gone = read::saved_before(work.stored(), id, (expire.saved_before, EXPIRED_MESSAGES_MAX))?;
+    let gone = read::saved_before(work.stored(), id, expire.saved_before, EXPIRED_MESSAGES_MAX)?;
     expunge_uids(work, id, gone)
 }
 

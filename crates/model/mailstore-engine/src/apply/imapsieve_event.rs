@@ -94,7 +94,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ImapSieveCommand) -> Resul
 /// Queues an event for added messages, if a script applies.
 pub(super) fn queue_added(work: &mut Workspace<'_>, id: MailboxId, uids: &UidSet) -> Result<(), Abort> {
     match active_trigger(work, id)? {
-        Some(trigger) => queue_event(work, id, (uids.clone(), trigger.adding), trigger.context),
+        Some(trigger) => queue_event(work, id, uids.clone(), trigger.adding, trigger.context),
         None => Ok(()),
     }
 }
@@ -114,7 +114,7 @@ pub(super) fn queue_flag_changes<'s>(
         changed.entry(flags).or_default().insert(now.uid);
     }
     for (flags, uids) in changed {
-        queue_event(work, id, (uids, ImapSieveCause::Flags(flags)), context)?;
+        queue_event(work, id, uids, ImapSieveCause::Flags(flags), context)?;
     }
     Ok(())
 }
@@ -137,7 +137,8 @@ fn active_trigger(work: &mut Workspace<'_>, id: MailboxId) -> Result<Option<Trig
 fn queue_event(
     work: &mut Workspace<'_>,
     mailbox: MailboxId,
-    (uids, cause): (UidSet, ImapSieveCause),
+    uids: UidSet,
+    cause: ImapSieveCause,
     context: ImapSieveContext,
 ) -> Result<(), Abort> {
     if work.counters.imapsieve_events >= IMAPSIEVE_EVENTS_MAX {

@@ -25,8 +25,8 @@ pub(super) fn bits_adding(
     id: MailboxId,
     flags: &NamedFlags,
 ) -> Result<FlagBits, Abort> {
-    let found = bits_lossy(work, id, flags)?;
-    require_all(work, found)
+    let (bits, dropped) = bits_lossy(work, id, flags)?;
+    require_all(work, bits, dropped)
 }
 
 /// Like [`bits_adding`], for imported flags: drops keywords that do not fit in the table, and also returns their
@@ -57,8 +57,8 @@ pub(super) fn translated(
     target: MailboxId,
     flags: FlagBits,
 ) -> Result<FlagBits, Abort> {
-    let found = add_all(work, target, flags, names(source, flags))?;
-    require_all(work, found)
+    let (bits, dropped) = add_all(work, target, flags, names(source, flags))?;
+    require_all(work, bits, dropped)
 }
 
 /// Like [`translated`], but drops keywords that do not fit in the table.
@@ -71,7 +71,7 @@ pub(super) fn translated_lossy(
     Ok(add_all(work, target, flags, names(source, flags))?.0)
 }
 
-fn require_all(work: &Workspace<'_>, (bits, dropped): (FlagBits, u32)) -> Result<FlagBits, Abort> {
+fn require_all(work: &Workspace<'_>, bits: FlagBits, dropped: u32) -> Result<FlagBits, Abort> {
     if dropped == 0 || work.drops_keywords {
         Ok(bits)
     } else {

@@ -14,7 +14,8 @@ use mailstore::uid_set::UidSet;
 /// Only the size difference is charged to the quota.
 pub(super) fn replace(
     work: &mut Workspace<'_>,
-    (source, uid): (MailboxId, Uid),
+    source: MailboxId,
+    uid: Uid,
     target: &MailboxName,
     message: &NewMessage,
 ) -> Result<Reply, Abort> {

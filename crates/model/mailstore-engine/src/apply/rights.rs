@@ -60,7 +60,7 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     if grants.len() > GRANTS_MAX {
         return Err(Rejection::TooManyGrants.into());
     }
-    put(work, mailbox, (count, &grants))?;
+    put(work, mailbox, count, &grants)?;
     match account {
         Some(account) if shares => notify(work, account, true)?,
         Some(account) if shared => {
@@ -99,7 +99,8 @@ fn stored(work: &Workspace<'_>, mailbox: MailboxId) -> Result<Vec<Grant>, TableE
 fn put(
     work: &mut Workspace<'_>,
     mailbox: MailboxId,
-    (before, grants): (usize, &[Grant]),
+    before: usize,
+    grants: &[Grant],
 ) -> Result<(), Rejection> {
     update_count(work, before, grants.len())?;
     if grants.is_empty() {
@@ -141,7 +142,7 @@ pub(super) fn inherit(work: &mut Workspace<'_>, name: &MailboxName, id: MailboxI
 pub(super) fn copy(work: &mut Workspace<'_>, from: MailboxId, to: MailboxId) -> Result<(), Abort> {
     let grants = stored(work, from)?;
     if !grants.is_empty() {
-        put(work, to, (0, &grants))?;
+        put(work, to, 0, &grants)?;
     }
     Ok(())
 }
@@ -343,7 +344,7 @@ fn drop_rights(work: &mut Workspace<'_>, is_grantee: impl Fn(&Grantee) -> bool) 
         true
     })?;
     for (mailbox, count, grants) in changed {
-        put(work, mailbox?, (count, &grants))?;
+        put(work, mailbox?, count, &grants)?;
     }
     work.notify(WorkEvent::Tree);
     Ok(())
@@ -361,7 +362,7 @@ pub(super) fn remove_grantee(work: &mut Workspace<'_>, account: AccountId) -> Re
         true
     })?;
     for (mailbox, count, grants) in left {
-        put(work, mailbox?, (count, &grants))?;
+        put(work, mailbox?, count, &grants)?;
     }
     let key = key::sharing(account);
     if let Some(row) = work.stored().get(&key)? {

@@ -17,7 +17,8 @@ pub(super) fn apply(
     header: &dyn ReadRows,
     rows: &mut dyn Rows,
     index: u64,
-    (slot, command): (Slot, &RowsCommand),
+    slot: Slot,
+    command: &RowsCommand,
 ) -> Result<Applied, ApplyError> {
     let state = crate::read::slot_state(header, slot)?;
     let reply = match (command, state) {

@@ -87,7 +87,7 @@ pub(super) fn store(
         stored.modseq = modseq;
         work.change(id, &changes)?;
         if mailbox.is_saved_search() {
-            store_in_sources(work, (id, &stored.changed), change, modseq)?;
+            store_in_sources(work, id, &stored.changed, change, modseq)?;
         }
         work.touch(id, modseq)?;
     } else if work.mailbox(id)?.mailbox.keywords != mailbox.keywords {
@@ -101,7 +101,8 @@ pub(super) fn store(
 /// Applies a STORE on a virtual mailbox to the source messages.
 fn store_in_sources(
     work: &mut Workspace<'_>,
-    (id, shown): (MailboxId, &UidSet),
+    id: MailboxId,
+    shown: &UidSet,
     change: &Change<'_>,
     modseq: ModSeq,
 ) -> Result<(), Abort> {

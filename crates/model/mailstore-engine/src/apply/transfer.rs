@@ -353,7 +353,7 @@ fn settle(
         let gone: UidSet = states.iter().map(|state| state.uid).collect();
         match self_service {
             _ if gone.is_empty() => {}
-            Some(policy) => undelete::retain_after(work, (transfer.mailbox, &gone), policy, |work| {
+            Some(policy) => undelete::retain_after(work, transfer.mailbox, &gone, policy, |work| {
                 remove_messages(work, transfer.mailbox, &gone).map(drop)
             })?,
             None => drop(remove_messages(work, transfer.mailbox, &gone)?),

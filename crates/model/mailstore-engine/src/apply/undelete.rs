@@ -37,7 +37,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
             self_service,
         } => {
             work.check_active()?;
-            expunge_and_retain(work, (*mailbox, uids.as_ref()), self_service)
+            expunge_and_retain(work, *mailbox, uids.as_ref(), self_service)
         }
         UndeleteCommand::Keep {
             deletion: Deletion::Mailbox(name),
@@ -66,7 +66,8 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
 /// purged, if the owner may do that.
 fn expunge_and_retain(
     work: &mut Workspace<'_>,
-    (id, uids): (MailboxId, Option<&UidSet>),
+    id: MailboxId,
+    uids: Option<&UidSet>,
     self_service: &SelfServicePolicy,
 ) -> Result<Reply, Abort> {
     if id == DELETED_MAILBOX {
@@ -90,7 +91,7 @@ pub(super) fn remove_and_retain(
     let Some(self_service) = self_service else {
         return expunge::expunge_uids(work, id, gone);
     };
-    retain_after(work, (id, &gone), self_service, |work| {
+    retain_after(work, id, &gone, self_service, |work| {
         expunge::expunge_uids(work, id, gone.clone())
     })
 }
@@ -98,7 +99,8 @@ pub(super) fn remove_and_retain(
 /// Retains the existing messages that `remove` takes out of their mailbox.
 pub(super) fn retain_after<T>(
     work: &mut Workspace<'_>,
-    (id, gone): (MailboxId, &UidSet),
+    id: MailboxId,
+    gone: &UidSet,
     self_service: &SelfServicePolicy,
     remove: impl FnOnce(&mut Workspace<'_>) -> Result<T, Abort>,
 ) -> Result<T, Abort> {
@@ -414,7 +416,8 @@ fn expire(
     let gone = read::saved_before(
         work.stored(),
         DELETED_MAILBOX,
-        (deleted_before, EXPIRED_MESSAGES_MAX),
+        deleted_before,
+        EXPIRED_MESSAGES_MAX,
     )?;
     removal::forget(work, deleted_before, &gone)?;
     expunge::expunge_uids(work, DELETED_MAILBOX, gone)

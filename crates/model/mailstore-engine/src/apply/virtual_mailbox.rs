@@ -140,7 +140,7 @@ pub(super) fn current(
     let uids = states.iter().map(|state| state.uid).collect();
     let mut known = BTreeMap::new();
     for (mailbox, uids) in locations(work, id, &uids)? {
-        known.insert(mailbox, existing(work, id, (mailbox, &uids))?);
+        known.insert(mailbox, existing(work, id, mailbox, &uids)?);
     }
     let mut links = SourceRefs::of(id);
     let mut current = Vec::with_capacity(states.len());
@@ -192,7 +192,8 @@ pub(super) fn flags_in(
 fn existing(
     work: &mut Workspace<'_>,
     id: MailboxId,
-    (mailbox, uids): (MailboxId, &UidSet),
+    mailbox: MailboxId,
+    uids: &UidSet,
 ) -> Result<BTreeMap<Uid, MessageState>, Abort> {
     if !mailbox_exists(work, mailbox)? {
         return Ok(BTreeMap::new());
@@ -270,7 +271,7 @@ pub(super) fn apply_refresh(work: &mut Workspace<'_>, result: &RefreshResult) ->
     let mut delta = Delta::default();
     for left in row.sources.difference(&result.sources) {
         let all = UidSet::range(Uid::MIN, Uid::MAX);
-        let shown = read::shown_of(work.stored(), (id, *left), &all)?;
+        let shown = read::shown_of(work.stored(), id, *left, &all)?;
         delta.gone.extend(shown.into_values());
     }
     for found in &result.found {
@@ -322,12 +323,12 @@ impl Delta {
         let id = links.mailbox;
         let mailbox = found.mailbox;
         let location = |uid| MessageLocation { mailbox, uid };
-        for (uid, state) in existing(work, id, (mailbox, &found.added))? {
+        for (uid, state) in existing(work, id, mailbox, &found.added)? {
             if links.shown(work, location(uid))?.is_none() {
                 self.added.push((location(uid), state.flags));
             }
         }
-        let changed = existing(work, id, (mailbox, &found.changed))?;
+        let changed = existing(work, id, mailbox, &found.changed)?;
         for uid in found.changed.iter() {
             let Some(shown) = links.shown(work, location(uid))? else {
                 continue;

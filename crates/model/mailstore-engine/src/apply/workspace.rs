@@ -139,19 +139,21 @@ impl<'a> Workspace<'a> {
         let stored = Some(profile.clone());
         Ok(Some(Self::with(
             rows,
-            (Counters::decode(&counters)?, profile),
+            Counters::decode(&counters)?,
+            profile,
             stored,
         )))
     }
 
     /// Starts an account that is not stored yet.
     pub(super) fn create(rows: &'a dyn Rows, counters: Counters, profile: Profile) -> Self {
-        Self::with(rows, (counters, profile), None)
+        Self::with(rows, counters, profile, None)
     }
 
     fn with(
         rows: &'a dyn Rows,
-        (counters, profile): (Counters, Profile),
+        counters: Counters,
+        profile: Profile,
         stored_profile: Option<Profile>,
     ) -> Self {
         Self {

@@ -125,7 +125,7 @@ impl ImportReservations {
     pub(crate) fn to_local(&self, source_uids: &UidSet) -> UidSet {
         let mut local = UidSet::new();
         for span in self.own() {
-            shift(source_uids, (span.first, span.local), span.count, &mut local);
+            shift(source_uids, span.first, span.local, span.count, &mut local);
         }
         local
     }
@@ -134,7 +134,7 @@ impl ImportReservations {
     pub(crate) fn to_source(&self, local: &UidSet) -> UidSet {
         let mut source_uids = UidSet::new();
         for span in self.own() {
-            shift(local, (span.local, span.first), span.count, &mut source_uids);
+            shift(local, span.local, span.first, span.count, &mut source_uids);
         }
         source_uids
     }
@@ -216,7 +216,7 @@ impl ImportReservations {
 }
 
 /// Adds the UIDs in `from..from + count` to `shifted`, translated so that `from` maps to `to`.
-fn shift(uids: &UidSet, (from, to): (Uid, Uid), count: u32, shifted: &mut UidSet) {
+fn shift(uids: &UidSet, from: Uid, to: Uid, count: u32, shifted: &mut UidSet) {
     let last = advance(from, count.saturating_sub(1));
     let moved = |uid: Uid| advance(to, uid.get() - from.get());
     for (first, last) in uids.intersection(&UidSet::range(from, last)).ranges() {

@@ -429,7 +429,7 @@ pub(crate) fn source_refs(mailbox: MailboxId, block: u32) -> Vec<u8> {
 }
 
 /// A virtual mailbox's UIDs for a block of a source mailbox's messages.
-pub(crate) fn back_refs((mailbox, source): (MailboxId, MailboxId), block: u32) -> Vec<u8> {
+pub(crate) fn back_refs(mailbox: MailboxId, source: MailboxId, block: u32) -> Vec<u8> {
     let mut key = with_mailbox(kind::BACK_REFS, mailbox, 8);
     key.extend(source.0.to_be_bytes());
     key.extend(block.to_be_bytes());
@@ -437,8 +437,8 @@ pub(crate) fn back_refs((mailbox, source): (MailboxId, MailboxId), block: u32) -
 }
 
 /// The same from block `first` to block `last`, both included.
-pub(crate) fn back_ref_blocks(mailboxes: (MailboxId, MailboxId), first: u32, last: u32) -> KeyRange {
-    back_refs(mailboxes, first)..back_refs(mailboxes, last.saturating_add(1))
+pub(crate) fn back_ref_blocks(mailbox: MailboxId, source: MailboxId, first: u32, last: u32) -> KeyRange {
+    back_refs(mailbox, source, first)..back_refs(mailbox, source, last.saturating_add(1))
 }
 
 /// Decodes the block number from such a key.

@@ -47,7 +47,7 @@ pub fn expired_mailboxes(
     })?;
     let mut expired = Vec::new();
     for (mailbox, time) in found {
-        if !saved_before(rows, mailbox, (time, 1))?.is_empty() {
+        if !saved_before(rows, mailbox, time, 1)?.is_empty() {
             expired.push((mailbox, time));
         }
     }
@@ -126,7 +126,8 @@ pub(crate) fn misdated_blocks(
 pub(crate) fn saved_before(
     rows: &dyn ReadRows,
     mailbox: MailboxId,
-    (time, count_max): (Timestamp, u64),
+    time: Timestamp,
+    count_max: u64,
 ) -> Result<UidSet, ReadError> {
     let mut count = 0;
     first_messages(rows, mailbox, &mut |record| {

@@ -123,7 +123,7 @@ pub fn access(
         }));
     };
     let mailboxes = match name {
-        Some(name) => match named_mailbox(rows, (&profile, user), name)? {
+        Some(name) => match named_mailbox(rows, &profile, user, name)? {
             Some(mailbox) => vec![mailbox],
             None => return Ok(Err(Rejection::NoSuchMailbox)),
         },
@@ -146,7 +146,8 @@ const REVEALING: Rights = Rights::LOOKUP
 /// Returns a mailbox if it exists and may be revealed to the user.
 fn named_mailbox(
     rows: &dyn ReadRows,
-    (owner, user): (&Profile, &Visitor),
+    owner: &Profile,
+    user: &Visitor,
     name: &MailboxName,
 ) -> Result<Option<MailboxAccess>, ReadError> {
     let Some(mailbox) = mailbox(rows, &MailboxRef::Name(name.clone()))? else {

@@ -29,10 +29,11 @@ const TREE_TIME: Duration = Duration::from_mins(10);
 pub fn deleted(
     rows: &dyn ReadRows,
     name: Option<&MailboxName>,
-    (since, before): (Timestamp, Timestamp),
+    since: Timestamp,
+    before: Timestamp,
 ) -> Result<FoundDeleted, ReadError> {
-    let earlier = saved_before(rows, MailboxId::DELETED, (since, u64::MAX))?;
-    let messages = saved_before(rows, MailboxId::DELETED, (before, u64::MAX))?.difference(&earlier);
+    let earlier = saved_before(rows, MailboxId::DELETED, since, u64::MAX)?;
+    let messages = saved_before(rows, MailboxId::DELETED, before, u64::MAX)?.difference(&earlier);
     let mut deleted = deleted_mailbox_rows(rows)?;
     let source_mailboxes = source_mailboxes(rows, &messages, &deleted)?;
     deleted.retain(|row| row.restored.is_none() && since <= row.deleted && row.deleted < before);
@@ -156,7 +157,7 @@ pub fn deleted_maintenance_status(
         None => is_shown,
         Some(name) => !(is_shown && mailbox.name == *name) && holder(rows, name)?.is_none(),
     };
-    is_due |= !saved_before(rows, MailboxId::DELETED, (deleted_before, 1))?.is_empty();
+    is_due |= !saved_before(rows, MailboxId::DELETED, deleted_before, 1)?.is_empty();
     is_due |= super::all_removals(rows)?
         .iter()
         .any(|(_, removal)| removal.time < deleted_before);

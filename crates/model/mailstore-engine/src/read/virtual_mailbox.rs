@@ -71,7 +71,7 @@ pub fn refresh_plan(
             ModSeq::ZERO
         };
         if source.highest_modseq > since {
-            source_changes.extend(source_changes_of(rows, (id, source.id), since, held_after)?);
+            source_changes.extend(source_changes_of(rows, id, source.id, since, held_after)?);
         }
         sources.insert(source.id);
     }
@@ -92,26 +92,26 @@ pub fn refresh_plan(
 /// Returns the changes in one source mailbox; `None` if none are relevant.
 fn source_changes_of(
     rows: &dyn ReadRows,
-    mailboxes: (MailboxId, MailboxId),
+    mailbox: MailboxId,
+    source: MailboxId,
     since: ModSeq,
     held_after: Option<ModSeq>,
 ) -> Result<Option<SourceChanges>, ReadError> {
-    let (id, source) = mailboxes;
     let Some(now) = changes(rows, &MailboxRef::Id(source), since)? else {
         return Ok(None);
     };
     let messages: UidSet = now.changed.iter().map(|state| state.uid).collect();
-    let shown = shown_of(rows, mailboxes, &messages)?;
+    let shown = shown_of(rows, mailbox, source, &messages)?;
     let gone = match now.vanished {
-        Vanished::Exactly(gone) => shown_of(rows, mailboxes, &gone)?,
+        Vanished::Exactly(gone) => shown_of(rows, mailbox, source, &gone)?,
         Vanished::AllBut { present } => {
-            let mut all = shown_of(rows, mailboxes, &UidSet::range(Uid::MIN, Uid::MAX))?;
+            let mut all = shown_of(rows, mailbox, source, &UidSet::range(Uid::MIN, Uid::MAX))?;
             all.retain(|uid, _| !present.contains(*uid));
             all
         }
     };
     let there: BTreeSet<Uid> = shown.values().copied().collect();
-    let there = states(rows, id, &there.into_iter().collect())?;
+    let there = states(rows, mailbox, &there.into_iter().collect())?;
     let known: BTreeMap<Uid, ModSeq> = there.iter().map(|state| (state.uid, state.modseq)).collect();
     let is_newer = |uid: Uid, modseq: ModSeq| {
         let known = shown.get(&uid).and_then(|uid| known.get(uid));
@@ -140,12 +140,13 @@ fn source_changes_of(
 /// Returns which of these source messages a virtual mailbox shows, and under which UIDs.
 pub(crate) fn shown_of(
     rows: &dyn ReadRows,
-    mailboxes: (MailboxId, MailboxId),
+    mailbox: MailboxId,
+    source: MailboxId,
     uids: &UidSet,
 ) -> Result<BTreeMap<Uid, Uid>, ReadError> {
     let mut shown = BTreeMap::new();
     for (first, last) in block::runs(uids) {
-        let range = key::back_ref_blocks(mailboxes, first, last);
+        let range = key::back_ref_blocks(mailbox, source, first, last);
         scan(rows, &range, &mut |key, row| {
             let links = RefBlock::decode(key::back_ref_block_in(key)?, row)?.links;
             let matching = links.into_iter().filter(|(uid, _)| uids.contains(*uid));

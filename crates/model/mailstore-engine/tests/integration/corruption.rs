@@ -404,7 +404,7 @@ fn read_everything(rows: &MemoryRows) {
     let _ = read::next_outgoing(rows, Route::Smarthost);
     let _ = read::refresh_plan(rows, VIRTUAL, RefreshKind::Polling);
     let _ = read::uidls(rows, MailboxId(1), &everything());
-    let _ = read::deleted(rows, Some(&inbox()), (Timestamp(0), Timestamp(u64::MAX)));
+    let _ = read::deleted(rows, Some(&inbox()), Timestamp(0), Timestamp(u64::MAX));
     let _ = read::deleted_maintenance_status(rows, Timestamp(1), Some(&inbox()));
 }
 

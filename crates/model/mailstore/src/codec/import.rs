@@ -67,7 +67,8 @@ messages! {
 }
 
 impl From<&(Uid, NamedFlags)> for proto::ImportedFlags {
-    fn from((uid, flags): &(Uid, NamedFlags)) -> Self {
+    fn from(message: &(Uid, NamedFlags)) -> Self {
+        let (uid, flags) = message;
         Self {
             uid: uid.get(),
             flags: Some(flags.into()),

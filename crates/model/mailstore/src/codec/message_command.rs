@@ -64,13 +64,13 @@ pub(super) fn message_kind(command: &MessageCommand) -> Kind {
             requires_all,
         } => Kind::Copy(proto::Copy {
             requires_all: *requires_all,
-            ..copy_message((*mailbox, uids), target, *trash_allowance)
+            ..copy_message(*mailbox, uids, target, *trash_allowance)
         }),
         MessageCommand::Move {
             mailbox,
             uids,
             target,
-        } => Kind::Move(copy_message((*mailbox, uids), target, QuotaUsage::default())),
+        } => Kind::Move(copy_message(*mailbox, uids, target, QuotaUsage::default())),
         MessageCommand::Expunge { mailbox, uids } => Kind::Expunge(proto::Expunge {
             mailbox: mailbox.0,
             uids: uids.as_ref().map(proto::UidSet::from),
@@ -86,7 +86,8 @@ pub(super) fn message_kind(command: &MessageCommand) -> Kind {
 }
 
 fn copy_message(
-    (mailbox, uids): (MailboxId, &UidSet),
+    mailbox: MailboxId,
+    uids: &UidSet,
     target: &MailboxName,
     trash_allowance: QuotaUsage,
 ) -> proto::Copy {

@@ -148,19 +148,17 @@ impl TryFrom<proto::SiteChange> for Command {
     }
 }
 
-impl From<(GroupId, StandbyChange)> for proto::StandbyChange {
-    fn from((group, change): (GroupId, StandbyChange)) -> Self {
-        use proto::standby_change::Kind;
-        let kind = match change {
-            StandbyChange::Add(node) => Kind::AddOn(node.0),
-            StandbyChange::Drop(replica) => Kind::Drop(replica.0),
-            StandbyChange::MarkFilled(replica) => Kind::MarkFilled(replica.0),
-            StandbyChange::Promote => Kind::Promote(true),
-        };
-        Self {
-            group: group.0,
-            kind: Some(kind),
-        }
+pub(super) fn standby_change(group: GroupId, change: StandbyChange) -> proto::StandbyChange {
+    use proto::standby_change::Kind;
+    let kind = match change {
+        StandbyChange::Add(node) => Kind::AddOn(node.0),
+        StandbyChange::Drop(replica) => Kind::Drop(replica.0),
+        StandbyChange::MarkFilled(replica) => Kind::MarkFilled(replica.0),
+        StandbyChange::Promote => Kind::Promote(true),
+    };
+    proto::StandbyChange {
+        group: group.0,
+        kind: Some(kind),
     }
 }
 
@@ -179,23 +177,21 @@ impl TryFrom<proto::StandbyChange> for Command {
     }
 }
 
-impl From<(GroupId, &ReconciliationStep)> for proto::ReconciliationStep {
-    fn from((group, step): (GroupId, &ReconciliationStep)) -> Self {
-        use proto::reconciliation_step::Kind;
-        let kind = match step {
-            ReconciliationStep::Restored(as_of) => Kind::RestoredAsOf(as_of.0),
-            ReconciliationStep::Checked(lost) => Kind::CheckedWithout(*lost),
-            ReconciliationStep::LostDomains(names) => Kind::LostDomains(proto::LostDomains {
-                names: write_domains(names),
-            }),
-            ReconciliationStep::Duplicate(account, duplicate) => {
-                Kind::Duplicate(write_duplicate(*account, duplicate.as_ref()))
-            }
-        };
-        Self {
-            group: group.0,
-            kind: Some(kind),
+pub(super) fn reconciliation_step(group: GroupId, step: &ReconciliationStep) -> proto::ReconciliationStep {
+    use proto::reconciliation_step::Kind;
+    let kind = match step {
+        ReconciliationStep::Restored(as_of) => Kind::RestoredAsOf(as_of.0),
+        ReconciliationStep::Checked(lost) => Kind::CheckedWithout(*lost),
+        ReconciliationStep::LostDomains(names) => Kind::LostDomains(proto::LostDomains {
+            names: write_domains(names),
+        }),
+        ReconciliationStep::Duplicate(account, duplicate) => {
+            Kind::Duplicate(write_duplicate(*account, duplicate.as_ref()))
         }
+    };
+    proto::ReconciliationStep {
+        group: group.0,
+        kind: Some(kind),
     }
 }
 

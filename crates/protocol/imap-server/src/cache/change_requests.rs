@@ -33,9 +33,10 @@ impl ChangeRequests {
         &self,
         store: &Arc<AccountStore>,
         mailbox: MailboxId,
-        (since, hints): (ModSeq, u64),
+        since: ModSeq,
+        hints: u64,
     ) -> ChangesResult {
-        let fetch = self.join(store, mailbox, (since, hints));
+        let fetch = self.join(store, mailbox, since, hints);
         let response = fetch.response.clone().await;
         if !response
             .as_ref()
@@ -50,7 +51,8 @@ impl ChangeRequests {
         &self,
         store: &Arc<AccountStore>,
         mailbox: MailboxId,
-        (since, hints): (ModSeq, u64),
+        since: ModSeq,
+        hints: u64,
     ) -> ChangeRequest {
         let mut newest = self.0.lock();
         if let Some(fetch) = newest

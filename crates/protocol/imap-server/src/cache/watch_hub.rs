@@ -125,7 +125,7 @@ impl MailboxSubscription {
             Some(shared) => {
                 shared
                     .change_requests
-                    .fetch(store, mailbox, (since, self.hints_seen))
+                    .fetch(store, mailbox, since, self.hints_seen)
                     .await
             }
             None => store.changes(&MailboxRef::Id(mailbox), since).await.map(Arc::new),

@@ -27,7 +27,8 @@ pub(super) async fn set_acl(
     connection: &mut Connection,
     mailbox: &MailboxName,
     identifier: &str,
-    (action, letters): (StoreAction, &str),
+    action: StoreAction,
+    letters: &str,
 ) -> CommandResult {
     let Some(rights) = Rights::parse(letters) else {
         let known = format!("Unknown right; supported rights are {}", Rights::ALL);
@@ -38,7 +39,7 @@ pub(super) async fn set_acl(
         StoreAction::Add => (Rights::NONE, rights),
         StoreAction::Remove => (rights, Rights::NONE),
     };
-    change(connection, mailbox, identifier, (removed, added)).await
+    change(connection, mailbox, identifier, removed, added).await
 }
 
 pub(super) async fn delete_acl(
@@ -61,7 +62,7 @@ pub(super) async fn delete_acl(
             dropped => Ok(dropped.map(|()| Completion::ok("Changed"))?),
         };
     }
-    change(connection, mailbox, identifier, (Rights::ALL, Rights::NONE)).await
+    change(connection, mailbox, identifier, Rights::ALL, Rights::NONE).await
 }
 
 /// Returns whether an identifier is the address of this account.
@@ -82,7 +83,8 @@ async fn change(
     connection: &mut Connection,
     mailbox: &MailboxName,
     identifier: &str,
-    (removed, added): (Rights, Rights),
+    removed: Rights,
+    added: Rights,
 ) -> CommandResult {
     let location = connection.location(mailbox).await?;
     let user = connection.own_store()?.account();
@@ -216,7 +218,8 @@ pub(super) async fn list_rights(
     response::list_rights(
         connection.out(),
         mailbox.as_str(),
-        (identifier, required),
+        identifier,
+        required,
         &optional,
         names,
     );

@@ -73,7 +73,7 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
     if appended.quota_reached {
         super::quota::warn_quota_reached(connection);
     }
-    names::report_changed(connection, (&append.mailbox, &destination.location), &[]);
+    names::report_changed(connection, &append.mailbox, &destination.location, &[]);
     if destination.replaced.is_some() {
         return replace::report(connection, &appended).await;
     }

@@ -156,7 +156,7 @@ async fn execute(
             Err(error) => Err(error),
         }
     } else {
-        let transfer = transfer::transfer(&store, kind, (mailbox, uids), target, requires_all);
+        let transfer = transfer::transfer(&store, kind, mailbox, uids, target, requires_all);
         connection.commit_in_progress(transfer).await?
     };
     match copied {

@@ -26,7 +26,7 @@ pub(super) async fn create(
         mailbox,
         connection.name_style(),
     )?)]);
-    names::report_changed(connection, (mailbox, &location), &[]);
+    names::report_changed(connection, mailbox, &location, &[]);
     match reply {
         // RFC 8474 §4.2.
         Reply::Created { mailbox } => {

@@ -30,6 +30,6 @@ pub(super) async fn delete(connection: &mut Connection, mailbox: &MailboxName) -
     } else if selected {
         connection.login_mut()?.selected = None;
     }
-    names::report_changed(connection, (mailbox, &location), &[ListAttribute::NonExistent]);
+    names::report_changed(connection, mailbox, &location, &[ListAttribute::NonExistent]);
     Ok(Completion::ok("Deleted"))
 }

@@ -66,7 +66,7 @@ pub(super) async fn esearch(connection: &mut Connection, tag: &Tag, command: Mul
     }
     search::check_tag(connection, tag, returns)?;
     search::prepare(connection, &mut search, &[]).await?;
-    search_mailboxes(connection, tag, (&sources, &search, returns)).await
+    search_mailboxes(connection, tag, &sources, &search, returns).await
 }
 
 /// Searches the mailboxes sequentially and reports each one with matches. Matches in the selected mailbox are limited
@@ -74,7 +74,9 @@ pub(super) async fn esearch(connection: &mut Connection, tag: &Tag, command: Mul
 async fn search_mailboxes(
     connection: &mut Connection,
     tag: &Tag,
-    (sources, search, returns): (&[MailboxFilter], &Search, SearchReturn),
+    sources: &[MailboxFilter],
+    search: &Search,
+    returns: SearchReturn,
 ) -> CommandResult {
     // Report invalid keys even if no mailbox is searched.
     search::compile_among(connection, search, UnselectedMessages::default().messages())?;
@@ -100,14 +102,14 @@ async fn search_mailboxes(
             let text = "Not all mailboxes were searched in time, name fewer";
             return Ok(Completion::no(ResponseCode::Limit, text));
         }
-        let Some(matched) = find(connection, (search, &mut last_progress), target).await? else {
+        let Some(matched) = find(connection, search, &mut last_progress, target).await? else {
             continue;
         };
         if target.is_selected {
             let key = search::compile(connection, search)?;
             let within = search::searched(&key, connection.selected()?.sequence().uids());
             completion =
-                search::build_completion(connection, (&within, matched.results.uids().len()), "Searched")
+                search::build_completion(connection, &within, matched.results.uids().len(), "Searched")
                     .await?;
         }
         let names = connection.session.enabled.names();
@@ -295,7 +297,8 @@ impl UnselectedMessages {
 /// Returns the matches in a mailbox, or `None` if it has been deleted or is no longer readable.
 async fn find(
     connection: &mut Connection,
-    (search, last_progress): (&Search, &mut Instant),
+    search: &Search,
+    last_progress: &mut Instant,
     target: &Target,
 ) -> Result<Option<SearchMatches>, Failure> {
     let store = &target.store;

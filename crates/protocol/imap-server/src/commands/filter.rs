@@ -45,7 +45,7 @@ pub(super) async fn filter(connection: &mut Connection, tag: &Tag, filtering: Fi
     let mailbox = connection.selected()?.mailbox;
     let found = connection.in_progress(store.search(mailbox, &program)).await??;
     let uids = found.uids.intersection(&program.within);
-    let completion = search::build_completion(connection, (&program.within, uids.len()), "Filtered").await?;
+    let completion = search::build_completion(connection, &program.within, uids.len(), "Filtered").await?;
     let mut program = FilterProgram {
         filter: scripts,
         mailbox,

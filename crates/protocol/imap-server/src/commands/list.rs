@@ -303,11 +303,11 @@ async fn write_status(
     let written = if mailbox.is_virtual {
         // The tree has a virtual mailbox's counts as of its last access.
         match status::counted(location).await {
-            Ok(counted) => status::write(connection, &name, items, (&location.store, &counted)).await,
+            Ok(counted) => status::write(connection, &name, items, &location.store, &counted).await,
             Err(error) => Err(error.into()),
         }
     } else {
-        status::write(connection, &name, items, (&location.store, mailbox)).await
+        status::write(connection, &name, items, &location.store, mailbox).await
     };
     match written {
         Err(Failure::Store(StoreError::Rejected(Rejection::NoSuchMailbox | Rejection::NotPermitted))) => {

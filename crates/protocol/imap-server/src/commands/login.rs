@@ -36,11 +36,16 @@ pub(super) fn begin<'a>(
     services: &'a Services,
     mechanism: Mechanism,
 ) -> Exchange<'a> {
-    let visitor = (connection.protocol, connection.peer);
     let logins = &services.logins;
     let connections = &services.connections;
     logins
-        .begin(connections, visitor, &connection.security, mechanism)
+        .begin(
+            connections,
+            connection.protocol,
+            connection.peer,
+            &connection.security,
+            mechanism,
+        )
         .with_program(connection.session.program.clone())
 }
 
@@ -71,7 +76,7 @@ pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Fai
             let session = storage_session(connection, &login).with_subscription(subscription);
             match backend {
                 None => Ok(accept(connection, session, permit)),
-                Some(backend) => Err(pass_through(connection, session, (backend, permit)).into()),
+                Some(backend) => Err(pass_through(connection, session, backend, permit).into()),
             }
         }
         Err(failure) => {
@@ -110,7 +115,8 @@ fn accept(connection: &mut Connection, session: StorageSession, permit: Admissio
 fn pass_through(
     connection: &mut Connection,
     session: StorageSession,
-    (backend, permit): (BackendConnection, AdmissionPermit),
+    backend: BackendConnection,
+    permit: AdmissionPermit,
 ) -> Disconnect {
     let tag = connection.session.tag.as_ref().map_or("*", Tag::as_str);
     let response = format!("{tag} OK [CAPABILITY {}] Logged in\r\n", backend.capabilities);

@@ -14,7 +14,8 @@ use crate::convert;
 /// Reports the mailbox being selected.
 pub(super) fn report_selected(
     connection: &mut Connection,
-    (given, location): (&MailboxName, &MailboxLocation),
+    given: &MailboxName,
+    location: &MailboxLocation,
     mailbox: &Mailbox,
 ) {
     if !connection.session.enabled.rev2 {
@@ -29,21 +30,18 @@ pub(super) fn report_selected(
     let uses = convert::wire_special_uses(uses).map(ListAttribute::SpecialUse);
     let attributes: Vec<_> = uses.collect();
     let old_name = is_corrected(connection, given, location).then(|| given.as_given());
-    report(connection, &attributes, (&location.shown(), old_name));
+    report(connection, &attributes, &location.shown(), old_name);
 }
 
 /// Reports the canonical name of a changed or deleted mailbox, if the client spelled it differently.
 pub(super) fn report_changed(
     connection: &mut Connection,
-    (given, location): (&MailboxName, &MailboxLocation),
+    given: &MailboxName,
+    location: &MailboxLocation,
     attributes: &[ListAttribute],
 ) {
     if is_corrected(connection, given, location) {
-        report(
-            connection,
-            attributes,
-            (&location.shown(), Some(given.as_given())),
-        );
+        report(connection, attributes, &location.shown(), Some(given.as_given()));
     }
 }
 
@@ -51,11 +49,13 @@ pub(super) fn report_changed(
 /// in the client's spelling (RFC 9051 §6.3.6).
 pub(super) fn report_renamed(
     connection: &mut Connection,
-    (old, source): (&MailboxName, &MailboxLocation),
-    (new, target): (&MailboxName, &MailboxLocation),
+    old: &MailboxName,
+    source: &MailboxLocation,
+    new: &MailboxName,
+    target: &MailboxLocation,
 ) {
     if is_corrected(connection, old, source) || is_corrected(connection, new, target) {
-        report(connection, &[], (&target.shown(), Some(old.as_given())));
+        report(connection, &[], &target.shown(), Some(old.as_given()));
     }
 }
 
@@ -67,7 +67,7 @@ fn is_corrected(connection: &Connection, given: &MailboxName, location: &Mailbox
     connection.session.enabled.rev2 && given != style.show(&location.shown())
 }
 
-fn report(connection: &mut Connection, attributes: &[ListAttribute], (name, old_name): (&str, Option<&str>)) {
+fn report(connection: &mut Connection, attributes: &[ListAttribute], name: &str, old_name: Option<&str>) {
     let response = ListResponse {
         form: ListForm::List,
         attributes,

@@ -145,7 +145,7 @@ async fn report_status(
     if let Ok(name) = MailboxName::new(&connection.name_style().show(mailbox.name.as_str())) {
         let (account, _) = view.key(mailbox);
         let store = connection.own_store()?.for_account(account);
-        status::write(connection, &name, items, (&store, mailbox)).await?;
+        status::write(connection, &name, items, &store, mailbox).await?;
         connection.client.transport.checkpoint().await?;
     }
     Ok(())
@@ -244,7 +244,7 @@ async fn report_others(connection: &mut Connection, others: &mut OtherMailboxes)
         }
     }
     connection.client.transport.checkpoint().await?;
-    others.reported((view, answered));
+    others.reported(view, answered);
     Ok(true)
 }
 

@@ -38,6 +38,6 @@ pub(super) async fn rename(
     {
         selected.name = name;
     }
-    names::report_renamed(connection, (old, &source), (new, &target));
+    names::report_renamed(connection, old, &source, new, &target);
     Ok(Completion::ok("Renamed"))
 }

@@ -113,7 +113,8 @@ pub(super) async fn execute(
 /// Call it after the search: another session may expunge while that runs.
 pub(super) async fn build_completion(
     connection: &mut Connection,
-    (within, matches): (&UidSet, u64),
+    within: &UidSet,
+    matches: u64,
     text: &'static str,
 ) -> CommandResult {
     let completion = Completion::ok(text);
@@ -208,7 +209,7 @@ async fn find(connection: &mut Connection, searching: &mut SearchRequest) -> Res
     let asked = query(&store, mailbox, &program, search);
     let matched = connection.in_progress(asked).await??;
     let matches = matched.results.uids().len();
-    let completion = build_completion(connection, (&program.within, matches), "Searched").await?;
+    let completion = build_completion(connection, &program.within, matches, "Searched").await?;
     Ok(SearchOutcome {
         matched,
         cut,

@@ -52,7 +52,7 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
         // Only the messages show whether a full table has room.
         && summary.mailbox.keywords.len() < KEYWORDS_MAX
     {
-        return select_by_summary(connection, (&select.mailbox, location), access, summary);
+        return select_by_summary(connection, &select.mailbox, location, access, summary);
     }
     let snapshot = views.open(&store, &location.name, first.changes).await?;
     let recent = recent(&store, &snapshot, access).await;
@@ -68,8 +68,8 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
         is_at_keyword_limit: snapshot.is_at_keyword_limit(),
         first_unseen: first_unseen.and_then(|uid| snapshot.sequence().number(uid)),
     };
-    opened.describe(connection, (&store, snapshot.mailbox()));
-    names::report_selected(connection, (&select.mailbox, &location), snapshot.mailbox());
+    opened.describe(connection, &store, snapshot.mailbox());
+    names::report_selected(connection, &select.mailbox, &location, snapshot.mailbox());
     if let Some(resync) = resync {
         report_resync(connection, &selected, &snapshot, &resync).await?;
     }
@@ -112,7 +112,8 @@ async fn granted(location: &MailboxLocation, wanted: Access) -> Result<Access, F
 /// Selects a mailbox from its summary; its messages are loaded afterwards.
 fn select_by_summary(
     connection: &mut Connection,
-    (given, location): (&MailboxName, MailboxLocation),
+    given: &MailboxName,
+    location: MailboxLocation,
     access: Access,
     summary: MailboxSummary,
 ) -> CommandResult {
@@ -128,8 +129,8 @@ fn select_by_summary(
         is_at_keyword_limit: false,
         first_unseen,
     };
-    opened.describe(connection, (&location.store, &mailbox));
-    names::report_selected(connection, (given, &location), &mailbox);
+    opened.describe(connection, &location.store, &mailbox);
+    names::report_selected(connection, given, &location, &mailbox);
     connection.login_mut()?.opening = Some(Opening {
         name: location.name,
         access,
@@ -186,7 +187,7 @@ struct Opened {
 
 impl Opened {
     /// Appends the responses that describe the mailbox.
-    fn describe(&self, connection: &mut Connection, (store, mailbox): (&AccountStore, &Mailbox)) {
+    fn describe(&self, connection: &mut Connection, store: &AccountStore, mailbox: &Mailbox) {
         let enabled = connection.session.enabled;
         let out = connection.out();
         report::encode_flag_list(&mailbox.keywords, self.access, self.is_at_keyword_limit, out);

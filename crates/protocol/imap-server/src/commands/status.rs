@@ -26,7 +26,7 @@ pub(super) async fn status(
     let location = connection.location(mailbox).await?;
     enable_condstore_if_requested(connection, items).await?;
     let counted = count_messages(connection, &location).await?;
-    write(connection, mailbox, items, (&location.store, &counted)).await?;
+    write(connection, mailbox, items, &location.store, &counted).await?;
     Ok(Completion::ok("Counted"))
 }
 
@@ -69,7 +69,8 @@ pub(super) async fn write(
     connection: &mut Connection,
     name: &MailboxName,
     items: &[StatusItem],
-    (store, mailbox): (&AccountStore, &Mailbox),
+    store: &AccountStore,
+    mailbox: &Mailbox,
 ) -> Result<(), Failure> {
     let deleted_bytes = if items.contains(&StatusItem::DeletedStorage) {
         deleted_bytes(store, mailbox).await?

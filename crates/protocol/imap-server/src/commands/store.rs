@@ -159,7 +159,7 @@ async fn report(
             continue;
         }
         let out = connection.out();
-        let mut writer = report::begin_fetch((number, state.uid), enabled, out);
+        let mut writer = report::begin_fetch(number, state.uid, enabled, out);
         if with_uid {
             writer.uid(out, convert::wire_uid(state.uid));
         }

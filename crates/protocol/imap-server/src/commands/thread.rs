@@ -31,7 +31,7 @@ pub(super) async fn thread(connection: &mut Connection, mut thread: Thread) -> C
     let mailbox = connection.selected()?.mailbox;
     let threads = connection.in_progress(store.threads(mailbox, &program)).await??;
     let matches = threads.iter().filter(|member| member.uid.is_some()).count() as u64;
-    let completion = search::build_completion(connection, (&program.within, matches), "Threaded").await?;
+    let completion = search::build_completion(connection, &program.within, matches, "Threaded").await?;
     let sequence = Arc::clone(connection.selected()?.sequence());
     let number = |uid| -> Option<NonZeroU32> { results::number(uid, &sequence, thread.search.addressing) };
     let members = threads.iter().map(|member| ThreadMember {

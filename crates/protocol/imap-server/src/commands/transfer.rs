@@ -24,7 +24,8 @@ const WAIT_PER_MESSAGE: Duration = Duration::from_millis(15);
 pub(super) async fn transfer(
     store: &Arc<AccountStore>,
     kind: TransferKind,
-    (mailbox, uids): (MailboxId, UidSet),
+    mailbox: MailboxId,
+    uids: UidSet,
     target: &MailboxLocation,
     requires_all: bool,
 ) -> Result<(Copied, bool), StoreError> {

@@ -240,7 +240,7 @@ impl OtherMailboxes {
     }
 
     /// Records that everything up to this view was reported.
-    pub(crate) fn reported(&mut self, (mut view, answered): (Arc<AccountView>, u64)) {
+    pub(crate) fn reported(&mut self, mut view: Arc<AccountView>, answered: u64) {
         self.own
             .forget_messages(|mailbox| Some(view.mailbox(mailbox)?.highest_modseq));
         if answered >= self.own_until {

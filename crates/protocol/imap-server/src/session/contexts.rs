@@ -145,7 +145,9 @@ impl Contexts {
     pub(crate) fn change(
         &mut self,
         index: usize,
-        (removed, added, order): (&UidSet, &UidSet, Vec<Uid>),
+        removed: &UidSet,
+        added: &UidSet,
+        order: Vec<Uid>,
         sequence: &SequenceMap,
         out: &mut Vec<u8>,
     ) {
@@ -274,8 +276,14 @@ mod tests {
 
     fn responses(contexts: &mut Contexts, removed: &[u32], added: &[u32], order: &[u32]) -> String {
         let mut out = Vec::new();
-        let change = (&set(removed), &set(added), uids(order));
-        contexts.change(0, change, &SequenceMap::default(), &mut out);
+        contexts.change(
+            0,
+            &set(removed),
+            &set(added),
+            uids(order),
+            &SequenceMap::default(),
+            &mut out,
+        );
         String::from_utf8(out).unwrap()
     }
 

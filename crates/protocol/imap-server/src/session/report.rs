@@ -126,7 +126,7 @@ pub(crate) fn encode_state(
     let Some(number) = convert::wire_seq(number) else {
         return;
     };
-    let mut writer = begin_fetch((number, state.uid), enabled, out);
+    let mut writer = begin_fetch(number, state.uid, enabled, out);
     if enabled.reports_uids() && !enabled.uid_only {
         writer.uid(out, convert::wire_uid(state.uid));
     }
@@ -138,7 +138,7 @@ pub(crate) fn encode_state(
 }
 
 /// Starts a FETCH response, or UIDFETCH with UIDONLY (RFC 9586 §3).
-pub(crate) fn begin_fetch((number, uid): (SeqNum, Uid), enabled: Enabled, out: &mut Vec<u8>) -> FetchWriter {
+pub(crate) fn begin_fetch(number: SeqNum, uid: Uid, enabled: Enabled, out: &mut Vec<u8>) -> FetchWriter {
     if enabled.uid_only {
         FetchWriter::begin_uid(out, convert::wire_uid(uid))
     } else {

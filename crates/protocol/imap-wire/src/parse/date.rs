@@ -50,12 +50,12 @@ pub(crate) fn date_time<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Da
     }
     let (rest, (month, year)) = month_and_year(rest)?;
     let (rest, ()) = exact(" ", rest)?;
-    let (rest, time) = time(rest)?;
+    let (rest, (hour, minute, second)) = time(rest)?;
     let (rest, ()) = exact(" ", rest)?;
     let (rest, zone) = zone(rest)?;
     let (rest, ()) = exact("\"", rest)?;
     let date = calendar(input, year, month, day)?;
-    match DateTime::new(date, time, zone) {
+    match DateTime::new(date, hour, minute, second, zone) {
         Some(value) => Ok((rest, value)),
         None => Err(fail(input, WireError::syntax("a valid time"))),
     }

@@ -22,7 +22,8 @@ pub fn acl(out: &mut Vec<u8>, mailbox: &str, entries: &[(&str, &str)], names: Na
 pub fn list_rights(
     out: &mut Vec<u8>,
     mailbox: &str,
-    (identifier, required): (&str, &str),
+    identifier: &str,
+    required: &str,
     optional: &[&str],
     names: NameEncoding,
 ) {

@@ -82,7 +82,7 @@ pub struct ESearch<'a> {
 impl ESearch<'_> {
     /// Appends the response.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        correlator(out, (self.tag, self.source), self.addressing);
+        correlator(out, self.tag, self.source, self.addressing);
         item(out, b" MIN ", self.min.map(|value| u64::from(value.get())));
         item(out, b" MAX ", self.max.map(|value| u64::from(value.get())));
         item(out, b" COUNT ", self.count.map(u64::from));
@@ -156,7 +156,7 @@ pub struct ResultUpdate<'a> {
 impl ResultUpdate<'_> {
     /// Appends the response.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        correlator(out, (self.tag, self.source), self.addressing);
+        correlator(out, self.tag, self.source, self.addressing);
         out.extend_from_slice(match self.change {
             ResultChange::AddTo => b" ADDTO ".as_slice(),
             ResultChange::RemoveFrom => b" REMOVEFROM ",
@@ -172,7 +172,7 @@ impl ResultUpdate<'_> {
 
 /// `"ESEARCH" [search-correlator] [SP "UID"]` (RFC 4466 §3),
 /// `one-correlator = ("TAG" SP tag-string) / ("MAILBOX" SP astring) / ("UIDVALIDITY" SP nz-number)` (RFC 7377 §4)
-fn correlator(out: &mut Vec<u8>, (tag, source): (&Tag, Option<ResultSource<'_>>), addressing: Addressing) {
+fn correlator(out: &mut Vec<u8>, tag: &Tag, source: Option<ResultSource<'_>>, addressing: Addressing) {
     out.extend_from_slice(b"* ESEARCH (TAG ");
     encode::string(out, tag.as_str().as_bytes());
     if let Some(source) = source {

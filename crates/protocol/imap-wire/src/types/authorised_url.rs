@@ -165,7 +165,7 @@ fn date_time(text: &str) -> Option<DateTime> {
         return None;
     }
     let [hour, minute, second] = numbers(time, ':', [2, 2, 2])?.map(|number| u8::try_from(number).ok());
-    DateTime::new(date, (hour?, minute?, second?), zone_minutes(zone)?)
+    DateTime::new(date, hour?, minute?, second?, zone_minutes(zone)?)
 }
 
 /// `time-offset = "Z" / ("+" / "-") time-hour ":" time-minute` (RFC 3339 §5.6)

@@ -70,7 +70,7 @@ impl DateTime {
     /// Returns the time, or `None` if the time of day is invalid or the offset is 24 hours or more.
     ///
     /// A leap second, 23:59:60, is clamped to the second before it.
-    pub fn new(date: Date, (hour, minute, second): (u8, u8, u8), zone_minutes: i16) -> Option<Self> {
+    pub fn new(date: Date, hour: u8, minute: u8, second: u8, zone_minutes: i16) -> Option<Self> {
         let valid = hour <= 23 && minute <= 59 && second <= 60 && zone_minutes.unsigned_abs() < 24 * 60;
         let second_of_day = u32::from(hour) * 3600 + u32::from(minute) * 60 + u32::from(second.min(59));
         valid.then_some(Self {
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn known_instants() {
         let date = Date::new(1996, 7, 17).expect("date");
-        let time = DateTime::new(date, (2, 44, 25), -7 * 60).expect("time");
+        let time = DateTime::new(date, 2, 44, 25, -7 * 60).expect("time");
         assert_eq!(time.unix_seconds(), 837_596_665); // 1996-07-17T09:44:25Z
         let mut out = Vec::new();
         time.encode(&mut out);

@@ -157,7 +157,7 @@ impl Identities {
             ..Identity::default()
         };
         self.stored.insert(LOGIN_KEY.to_owned(), marker);
-        call.annotate(None, (ENTRY, Some(json!(self.stored).to_string())), self.guard)
+        call.annotate(None, ENTRY, Some(json!(self.stored).to_string()), self.guard)
             .await
     }
 }

@@ -176,7 +176,8 @@ impl Tree {
     fn list(
         &self,
         call: &Call<'_>,
-        (filter, sort): (&Value, &[Comparator]),
+        filter: &Value,
+        sort: &[Comparator],
         shape: Shape,
     ) -> Result<Vec<MailboxId>, MethodError> {
         check_sort(sort, &["sortOrder", "name"])?;
@@ -264,7 +265,7 @@ pub(super) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> Meth
     let shape = Shape::take(&mut arguments)?;
     let request: Query = call.parse(arguments)?;
     let (tree, snapshot) = Tree::read(call.user).await?;
-    let found = tree.list(call, (&request.filter, &request.sort), shape)?;
+    let found = tree.list(call, &request.filter, &request.sort, shape)?;
     request.page(
         call,
         &ids::state(snapshot.states.mailbox),
@@ -290,7 +291,7 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
                 continue;
             }
         }
-        let found = tree.list(call, (&request.filter, &request.sort), shape)?;
+        let found = tree.list(call, &request.filter, &request.sort, shape)?;
         let set = |ids: Vec<ObjectId>| {
             ids.into_iter()
                 .map(ObjectId::mailbox)
@@ -316,7 +317,7 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         let removed = removed.into_iter().map(|id| tree.id(id)).collect();
         return kept(
             call,
-            request.respond((&ids::state(changes.state), found.len() as u64), removed, added)?,
+            request.respond(&ids::state(changes.state), found.len() as u64, removed, added)?,
         );
     }
     Err(standard::CANNOT_CALCULATE)

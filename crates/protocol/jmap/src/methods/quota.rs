@@ -110,7 +110,7 @@ pub(super) async fn query_changes(call: &mut Call<'_>, arguments: Arguments) -> 
     let request: QueryChanges = call.parse(arguments)?;
     match list(call, &request.filter, &request.sort).await? {
         (found, state) if state == request.since_query_state => {
-            request.respond((&state, found.len() as u64), Vec::new(), Vec::new())
+            request.respond(&state, found.len() as u64, Vec::new(), Vec::new())
         }
         _ => Err(CANNOT_CALCULATE),
     }

@@ -114,9 +114,9 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
             .await?;
             let subject = source
                 .subject
-                .and_then(|subject| mark(&subject, &terms.subject, (usize::MAX, usize::MAX)));
+                .and_then(|subject| mark(&subject, &terms.subject, usize::MAX, usize::MAX));
             let text = collapsed(&source.text);
-            let preview = mark(&text, &terms.body, (CONTEXT_BYTES, PREVIEW_BYTES_MAX));
+            let preview = mark(&text, &terms.body, CONTEXT_BYTES, PREVIEW_BYTES_MAX);
             list.push(kept(
                 call,
                 json!({ "emailId": ids::email(email.id), "subject": subject, "preview": preview }),
@@ -149,7 +149,7 @@ fn folded_characters(text: &str) -> impl Iterator<Item = (usize, char, Range<usi
 }
 
 /// Returns HTML with the matches marked, from some bytes before the first and up to a size; `None` if there is no match.
-fn mark(text: &str, terms: &[String], (context_bytes, bytes_max): (usize, usize)) -> Option<String> {
+fn mark(text: &str, terms: &[String], context_bytes: usize, bytes_max: usize) -> Option<String> {
     let folded = fold(text);
     let found = terms.iter().filter_map(|term| folded.find(term)).min()?;
     let (first, ..) = folded_characters(text).find(|(.., range)| range.contains(&found))?;
@@ -198,25 +198,25 @@ mod tests {
     #[test]
     fn matches_are_marked_and_the_rest_is_escaped() {
         let terms = ["grü", "üß"].map(fold);
-        let marked = mark("<b> GRÜße & grün", &terms, (50, 255));
+        let marked = mark("<b> GRÜße & grün", &terms, 50, 255);
         assert_eq!(
             marked.as_deref(),
             Some("&lt;b&gt; <mark>GRÜß</mark>e &amp; <mark>grü</mark>n")
         );
-        assert_eq!(mark("nothing", &terms, (50, 255)), None);
+        assert_eq!(mark("nothing", &terms, 50, 255), None);
     }
 
     #[test]
     fn whole_characters_are_marked_where_search_matches_a_part() {
         let terms = ["cafe", "ish"].map(fold);
-        let marked = mark("é ﬁsh Café!", &terms, (50, 255));
+        let marked = mark("é ﬁsh Café!", &terms, 50, 255);
         assert_eq!(marked.as_deref(), Some("é <mark>ﬁsh</mark> <mark>Café</mark>!"));
     }
 
     proptest! {
         #[test]
         fn a_preview_is_short_and_balanced(text in "[aBİé<& ]{0,400}", term in "[abé]{1,3}") {
-            let html = mark(&text, &[fold(&term)], (CONTEXT_BYTES, PREVIEW_BYTES_MAX)).unwrap_or_default();
+            let html = mark(&text, &[fold(&term)], CONTEXT_BYTES, PREVIEW_BYTES_MAX).unwrap_or_default();
             prop_assert!(html.len() <= PREVIEW_BYTES_MAX && html.matches(OPEN).count() == html.matches(CLOSE).count());
         }
     }

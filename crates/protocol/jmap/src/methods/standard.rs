@@ -321,10 +321,10 @@ impl Query {
                 .and_then(|limit| usize::try_from(limit).ok())
                 .unwrap_or(usize::MAX),
         );
-        kept(call, self.respond(state, (start as u64, total as u64), ids))
+        kept(call, self.respond(state, start as u64, total as u64, ids))
     }
 
-    pub(super) fn respond(&self, state: &str, (position, total): (u64, u64), ids: Vec<String>) -> Value {
+    pub(super) fn respond(&self, state: &str, position: u64, total: u64, ids: Vec<String>) -> Value {
         let mut response = json!({ "queryState": state, "canCalculateChanges": true, "position": position });
         response["ids"] = ids.into();
         with_total(response, self.calculate_total.then_some(total))
@@ -334,7 +334,8 @@ impl Query {
 impl QueryChanges {
     pub(super) fn respond(
         &self,
-        (state, total): (&str, u64),
+        state: &str,
+        total: u64,
         removed: Vec<String>,
         added: Vec<(u64, String)>,
     ) -> MethodResult {
@@ -382,13 +383,14 @@ pub(super) fn build_filter<B: FilterBuilder>(
     filter: &Value,
     builder: &mut B,
 ) -> Result<B::Filter, MethodError> {
-    build_nested(filter, builder, (0, &mut 0))
+    build_nested(filter, builder, 0, &mut 0)
 }
 
 fn build_nested<B: FilterBuilder>(
     filter: &Value,
     builder: &mut B,
-    (depth, count): (usize, &mut usize),
+    depth: usize,
+    count: &mut usize,
 ) -> Result<B::Filter, MethodError> {
     let members = match filter {
         Value::Null if depth == 0 => return Ok(builder.combine(Operator::And, Vec::new())),
@@ -418,7 +420,7 @@ fn build_nested<B: FilterBuilder>(
         .ok_or_else(|| MethodError::arguments("an operator needs conditions"))?;
     let operands = operands
         .iter()
-        .map(|operand| build_nested(operand, builder, (depth + 1, &mut *count)));
+        .map(|operand| build_nested(operand, builder, depth + 1, &mut *count));
     let operands = operands.collect::<Result<_, _>>()?;
     Ok(builder.combine(operator, operands))
 }

@@ -57,7 +57,7 @@ pub(super) fn start(shared: &Arc<Shared>, commit: Commit) -> mpsc::Receiver<(usi
     tasks.spawn(
         async move {
             let started = Instant::now();
-            deliver(&shared, (commit, started), &replies).await;
+            deliver(&shared, commit, started, &replies).await;
             shared.instruments.delivered(started.elapsed());
         }
         .instrument(span),
@@ -65,11 +65,7 @@ pub(super) fn start(shared: &Arc<Shared>, commit: Commit) -> mpsc::Receiver<(usi
     receiver
 }
 
-async fn deliver(
-    shared: &Shared,
-    (commit, started): (Commit, Instant),
-    replies: &mpsc::Sender<(usize, Reply)>,
-) {
+async fn deliver(shared: &Shared, commit: Commit, started: Instant, replies: &mpsc::Sender<(usize, Reply)>) {
     let (distinct, result_indexes) = commit.transaction.distinct();
     let mut report = Report {
         shared,

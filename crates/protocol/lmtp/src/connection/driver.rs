@@ -178,9 +178,7 @@ impl Driver {
                 let transaction = self.session.transaction();
                 let announced = transaction.and_then(|transaction| transaction.mail.size_bytes);
                 let following = pipelined(&self.framer, self.channel.input());
-                let lookups = self
-                    .lookups
-                    .resolve(&self.shared, (address, following), announced);
+                let lookups = self.lookups.resolve(&self.shared, address, following, announced);
                 Box::pin(lookups).instrument(span.clone()).await
             }
         };
@@ -359,7 +357,7 @@ impl Driver {
             storage_max,
         };
         let hops = Hops::new(only.map(|accepted| &accepted.recipient.address));
-        Incoming::new((name, span), upload, limits, (&trace.encode(), hops))
+        Incoming::new(name, span, upload, limits, &trace.encode(), hops)
     }
 
     /// Runs `receive` under the per-message timeout and the drain deadline.
@@ -433,13 +431,14 @@ impl Driver {
         let count = transaction.recipients.len();
         self.session.reset();
         let replies = commit::start(&self.shared, Commit::new(incoming, transaction));
-        self.send_replies(replies, (name, count)).instrument(span).await
+        self.send_replies(replies, name, count).instrument(span).await
     }
 
     async fn send_replies(
         &mut self,
         mut replies: mpsc::Receiver<(usize, Reply)>,
-        (name, count): (TransactionId, usize),
+        name: TransactionId,
+        count: usize,
     ) -> Result<(), Disconnect> {
         let deadline = Instant::now() + self.channel.timeouts.delivery_max;
         let mut known: Vec<Option<Reply>> = vec![None; count];

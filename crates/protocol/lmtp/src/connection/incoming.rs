@@ -94,10 +94,12 @@ pub(super) struct Incoming {
 impl Incoming {
     /// Returns a message that begins with `prefix`, which does not count as received.
     pub(super) fn new(
-        (name, span): (TransactionId, Span),
+        name: TransactionId,
+        span: Span,
         upload: Result<Upload, Failure>,
         limits: IncomingLimits,
-        (prefix, hops): (&str, Hops),
+        prefix: &str,
+        hops: Hops,
     ) -> Self {
         Self {
             name,

@@ -34,7 +34,8 @@ impl Lookups {
     pub(super) async fn resolve(
         &mut self,
         shared: &Shared,
-        (address, following): (&EnvelopeAddress, Vec<EnvelopeAddress>),
+        address: &EnvelopeAddress,
+        following: Vec<EnvelopeAddress>,
         announced_bytes: Option<u64>,
     ) -> Outcome {
         let others = following

@@ -57,7 +57,8 @@ impl OwnReport {
     /// Fails if the settings of an external service are invalid.
     pub fn new(
         context: &ProcessContext,
-        (storage, clients): (Option<&Storage>, &Clients),
+        storage: Option<&Storage>,
+        clients: &Clients,
         listeners: ListenerStatus,
         restart: RestartCheck,
         metrics: Option<Metrics>,

@@ -133,11 +133,11 @@ impl Server {
             let pacer = content.pacer().clone();
             let report = move |group, blob| content.report_missing(group, blob);
             tasks.spawn(blob_maintenance::scrub_blobs(
-                (blobs, damaged),
+                blobs,
                 pace,
                 pacer,
                 progress,
-                report,
+                blob_maintenance::DamageReports { damaged, report },
                 node.jobs().clone(),
                 stop,
             ));
@@ -150,7 +150,8 @@ impl Server {
         let following = connections::follow(
             &self.context,
             tls::Role::Storage,
-            (&router, local),
+            &router,
+            local,
             self.access.known().follow(),
         )?;
         self.tasks.spawn_until_stopped(following);

@@ -153,7 +153,7 @@ impl AccountStore {
                 } else {
                     Rights::ADMINISTER
                 };
-                let rights = self.rights_in((caller.owner, caller.actor), &mailbox).await?;
+                let rights = self.rights_in(caller.owner, caller.actor, &mailbox).await?;
                 if !rights.intersects(needed.with(Rights::ADMINISTER)) {
                     return Err(rights.error_challenge().into());
                 }
@@ -173,7 +173,7 @@ impl AccountStore {
 
     /// RFC 4314 §4: the rights in the nearest existing ancestor decide.
     async fn may_create(&self, caller: &Caller, name: &MailboxName) -> Result<(), StoreError> {
-        let rights = self.rights_if_created((caller.owner, caller.actor), name);
+        let rights = self.rights_if_created(caller.owner, caller.actor, name);
         rights.await.map(drop)
     }
 }

@@ -102,7 +102,8 @@ impl AccountStore {
     /// Returns a user's rights in a mailbox of an account.
     pub(super) async fn rights_in(
         &self,
-        (owner, user): (AccountId, AccountId),
+        owner: AccountId,
+        user: AccountId,
         mailbox: &MailboxRef,
     ) -> Result<Rights, StoreError> {
         if owner == user {
@@ -124,7 +125,7 @@ impl AccountStore {
         mailbox: &MailboxRef,
         needed: Rights,
     ) -> Result<Rights, StoreError> {
-        let rights = self.rights_in((caller.owner, caller.actor), mailbox).await?;
+        let rights = self.rights_in(caller.owner, caller.actor, mailbox).await?;
         if rights.contains(needed) {
             Ok(rights)
         } else {
@@ -153,7 +154,8 @@ impl AccountStore {
     /// Returns the rights that a user would inherit in a new mailbox, unless the user may not create it.
     pub(super) async fn rights_if_created(
         &self,
-        (owner, user): (AccountId, AccountId),
+        owner: AccountId,
+        user: AccountId,
         name: &MailboxName,
     ) -> Result<Rights, StoreError> {
         let name = name.clone();

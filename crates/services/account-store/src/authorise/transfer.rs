@@ -39,13 +39,13 @@ impl AccountStore {
             return Ok(TransferCommand::Receive { transfer, payload });
         };
         let mailbox = MailboxRef::Name(payload.mailbox.clone());
-        let mut rights = self.rights_in((account, sender), &mailbox).await;
+        let mut rights = self.rights_in(account, sender, &mailbox).await;
         let mut any_of = Rights::INSERT;
         if let Some(filing) = &mut payload.filing {
             any_of = Rights::FILE_INTO;
             filing.create &= rights == Err(Rejection::NoSuchMailbox.into());
             if filing.create {
-                rights = self.rights_if_created((account, sender), &payload.mailbox).await;
+                rights = self.rights_if_created(account, sender, &payload.mailbox).await;
             }
         }
         match rights {

@@ -101,11 +101,11 @@ impl AccountStore {
             .map_or(RUNNING_MIB_MAX, |mib| mib.min(RUNNING_MIB_MAX));
         let running = timeout(REQUEST_TIME, requests.running.acquire_many(share)).await;
         let _running = running.map_err(|_| ReadFailure::Bucket)?;
-        let is_absent = match self.request((account, pack.0), range).await? {
+        let is_absent = match self.request(account, pack.0, range).await? {
             Answer::Frames(frames) => {
                 let open = move || {
                     let row = pack.1.bodies.get(number as usize..=number as usize)?;
-                    packs::mail::open((pack.0, &pack.1.key), (number, row), frames).next()?
+                    packs::mail::open(pack.0, &pack.1.key, number, row, frames).next()?
                 };
                 match self
                     .content_pool()
@@ -137,17 +137,16 @@ impl AccountStore {
     pub(super) async fn read_neighbours(&self, flight: &Flight) -> Result<Vec<Bytes>, ReadFailure> {
         let pack = Arc::clone(&flight.pack);
         let numbers = flight.numbers.clone();
-        let Answer::Frames(frames) = self
-            .request((flight.account, pack.0), flight.bytes.clone())
-            .await?
-        else {
+        let Answer::Frames(frames) = self.request(flight.account, pack.0, flight.bytes.clone()).await? else {
             return Err(ReadFailure::Object);
         };
         let open = move || {
             let rows = pack.1.bodies.get(numbers.start as usize..numbers.end as usize);
             let opened = packs::mail::open(
-                (pack.0, &pack.1.key),
-                (numbers.start, rows.unwrap_or_default()),
+                pack.0,
+                &pack.1.key,
+                numbers.start,
+                rows.unwrap_or_default(),
                 frames,
             );
             let mut bytes = 0;
@@ -166,7 +165,8 @@ impl AccountStore {
     /// Makes one request, unless the bucket has failed the last ones.
     async fn request(
         &self,
-        (account, pack): (AccountId, PackId),
+        account: AccountId,
+        pack: PackId,
         range: Range<u64>,
     ) -> Result<Answer, ReadFailure> {
         let failures = &self.recalls().requests.failures;

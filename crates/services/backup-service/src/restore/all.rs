@@ -244,7 +244,7 @@ impl Restorer {
             Ok(None) => return Ok(()),
             Ok(Some(mut state)) => {
                 state.damage.extend(group.unrecorded.iter().cloned());
-                self.restore_if_missing(&mut target, (group, &mut state), pass)
+                self.restore_if_missing(&mut target, group, &mut state, pass)
                     .await
             }
             Err(backup::Error::Unrestorable(files)) => {
@@ -281,7 +281,8 @@ impl Restorer {
     async fn restore_if_missing(
         &self,
         target: &mut Target,
-        (group, state): (&SavedGroup<'_>, &mut AccountState),
+        group: &SavedGroup<'_>,
+        state: &mut AccountState,
         pass: Pass,
     ) -> Result<bool, StoreError> {
         let account = &tables::account(&state.rows)?;
@@ -372,8 +373,8 @@ impl Restorer {
             },
             None => group.successors.get(&saved.id).cloned(),
         };
-        if let Some(successor) = &successor {
-            report_successor(target, saved, successor);
+        if let Some((current, restoration)) = &successor {
+            report_successor(target, saved, current, restoration);
             return Ok(Some(true));
         }
         let has_domain = |name: &DomainName| group.inventory.lock().domains.contains(name);
@@ -431,7 +432,7 @@ impl SavedGroup<'_> {
 
 /// Reports that a saved account was restored earlier and has another address here. It may have been renamed or be a copy,
 /// so the operator decides whether there is to be a second one.
-fn report_successor(target: &mut Target, saved: &Account, (current, restoration): &(Address, Restoration)) {
+fn report_successor(target: &mut Target, saved: &Account, current: &Address, restoration: &Restoration) {
     let id = saved.id;
     let address = &saved.address;
     let messages = std::mem::take(&mut target.step.waiting);

@@ -346,7 +346,7 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
     if read::has_imapsieve_events(rows)? {
         target.note("IMAPSIEVE scripts do not run for the changes that were still waiting for them");
     }
-    let deleted = read::deleted(rows, None, (Timestamp(0), Timestamp(u64::MAX)))?
+    let deleted = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX))?
         .messages
         .len();
     if deleted > 0 {

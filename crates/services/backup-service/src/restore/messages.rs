@@ -80,7 +80,7 @@ impl Restorer {
         let numbered = |message: &(MessageRecord, MessageState), content| {
             Some(MessageWithContent {
                 uid: Some(message.0.uid),
-                ..unnumbered(message, &mailbox, content)
+                ..unnumbered(&message.0, &message.1, &mailbox, content)
             })
         };
         let transfer = Transfer {
@@ -161,7 +161,7 @@ impl Restorer {
             ),
         };
         if let Some(existing) = existing.as_ref().filter(|_| target.is_outdated) {
-            self.update_flags(target, (&mailbox, &messages), (existing, &present))
+            self.update_flags(target, &mailbox, &messages, existing, &present)
                 .await?;
         }
         // What the first restore stored counts as present even if the user has since moved or deleted it.
@@ -181,7 +181,7 @@ impl Restorer {
         target.count_present(all - messages.len());
         let unnumbered = |message: &(MessageRecord, MessageState), content: Bytes| {
             let is_present = places().any(|place| place.lock().take_same(&content));
-            (!is_present).then(|| unnumbered(message, &mailbox, content))
+            (!is_present).then(|| unnumbered(&message.0, &message.1, &mailbox, content))
         };
         let transfer = Transfer {
             mailbox: &mailbox,
@@ -222,7 +222,8 @@ impl Restorer {
             keeps_identities: true,
         };
         let absent = |message: &(MessageRecord, MessageState), content: Bytes| {
-            (!present.lock().take_same(&content)).then(|| unnumbered(message, mailbox, content))
+            (!present.lock().take_same(&content))
+                .then(|| unnumbered(&message.0, &message.1, mailbox, content))
         };
         self.restore_messages(target, saved, transfer, absent).await
     }
@@ -231,8 +232,10 @@ impl Restorer {
     async fn update_flags(
         &self,
         target: &Target,
-        (mailbox, messages): (&Mailbox, &Messages),
-        (existing, present): (&Mailbox, &Messages),
+        mailbox: &Mailbox,
+        messages: &Messages,
+        existing: &Mailbox,
+        present: &Messages,
     ) -> Result<(), StoreError> {
         let mut changes = BTreeMap::new();
         for (record, state) in messages {
@@ -293,7 +296,7 @@ impl Restorer {
         )?;
         let keeps_identities = transfer.keeps_identities;
         let restored = batches(transfer.messages).into_iter().map(|batch| async move {
-            let bodies = bodies_of((&saved.state.rows, saved.group), &batch).await?;
+            let bodies = bodies_of(&saved.state.rows, saved.group, &batch).await?;
             let mut outcome = Outcome::default();
             let mut whole = Vec::new();
             for (message, body) in batch.iter().zip(bodies) {
@@ -431,7 +434,8 @@ fn restored_before(target: &Target, mailbox: Option<&Mailbox>) -> Result<UidSet,
 }
 
 fn unnumbered(
-    (record, state): &(MessageRecord, MessageState),
+    record: &MessageRecord,
+    state: &MessageState,
     mailbox: &Mailbox,
     content: Bytes,
 ) -> MessageWithContent {

@@ -220,7 +220,8 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
 /// Applies a command to a copy of an account's rows, as the entry with this index and time.
 pub(super) fn apply_locally(
     rows: &mut MemoryRows,
-    (index, time): (u64, Timestamp),
+    index: u64,
+    time: Timestamp,
     command: AccountCommand,
 ) -> Result<(), StoreError> {
     let entry = Entry {
@@ -246,7 +247,7 @@ fn is_suspended_itself(rows: &MemoryRows) -> Result<bool, StoreError> {
             AccountCommand::Restore,
         ];
         for (command, index) in commands.into_iter().zip([u64::MAX - 1, u64::MAX]) {
-            apply_locally(&mut rows, (index, info.account.created), command)?;
+            apply_locally(&mut rows, index, info.account.created, command)?;
         }
         info = tables::account_info(&rows)?;
     }

@@ -79,7 +79,8 @@ pub(super) fn repeat_securing<'a>(
         ] {
             apply_locally(
                 &mut state.rows,
-                (index, state.as_of),
+                index,
+                state.as_of,
                 AccountCommand::Support(command),
             )?;
         }

@@ -123,7 +123,7 @@ impl Repository {
     /// If it is damaged or missing, or the destination does not respond.
     pub async fn read_report(&self, name: ReportName) -> Result<Vec<RestoreProgress>> {
         let path = self.cluster_path(REPORTS, &name.to_string());
-        let (_, frames) = file::read((self.key(), Kind::Report), path.as_ref(), self.get(&path).await?)?;
+        let (_, frames) = file::read(self.key(), Kind::Report, path.as_ref(), self.get(&path).await?)?;
         let report =
             WireReport::decode(&frames.concat()[..]).map_err(|_| Error::damaged(path.as_ref(), "report"))?;
         let steps = report.steps.into_iter().map(|step| RestoreProgress {

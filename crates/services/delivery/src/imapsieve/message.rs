@@ -124,11 +124,7 @@ impl ImapSieve {
             );
             let trigger = script_target.reason.trigger(&found);
             let result = sieve
-                .run_on_stored(
-                    &incoming,
-                    script_target.script_set,
-                    (&found.mailbox.name, trigger),
-                )
+                .run_on_stored(&incoming, script_target.script_set, &found.mailbox.name, trigger)
                 .await?;
             spent += result.spent;
             let decision = match result.decision {
@@ -140,7 +136,7 @@ impl ImapSieve {
             }
             let log = DecisionLog::new(&decision);
             let (outcome, made) = self
-                .prepare_decision(&incoming, (&script_target, &found), decision)
+                .prepare_decision(&incoming, &script_target, &found, decision)
                 .await?;
             if outcome.disposition == MessageDisposition::Kept && outcome.delivery == NewDelivery::default() {
                 return Ok((Outcome::Untouched, spent));
@@ -177,7 +173,8 @@ impl ImapSieve {
     async fn prepare_decision(
         &self,
         incoming: &Incoming<'_>,
-        (script_target, found): (&ScriptTarget<'_>, &MessageSnapshot),
+        script_target: &ScriptTarget<'_>,
+        found: &MessageSnapshot,
         decision: Decision,
     ) -> Result<(ScriptDecision, Vec<InlineBlob>), StoreError> {
         let now = found.state.flags.named(&found.mailbox.keywords);

@@ -97,7 +97,7 @@ impl Inbound {
             _ if passing.targets.is_empty() => return Err(Rejection::NoSuchAddress.into()),
             Some(mail) if !is_looping && !targets.is_empty() => {
                 if is_team {
-                    self.check_room(incoming, (&mail, &targets), inline_blobs).await?;
+                    self.check_room(incoming, &mail, &targets, inline_blobs).await?;
                 }
                 let is_redirected = |found: &FoundTarget| {
                     let mut redirects = decision
@@ -193,7 +193,8 @@ impl Inbound {
     async fn check_room(
         &self,
         incoming: &Incoming<'_>,
-        (mail, targets): (&OutgoingMail, &[&FoundTarget]),
+        mail: &OutgoingMail,
+        targets: &[&FoundTarget],
         inline_blobs: &[InlineBlob],
     ) -> Result<(), StoreError> {
         if incoming.query(|rows| Ok(read::outgoing_count(rows)?)).await? < WAITING_MAX {

@@ -64,7 +64,7 @@ impl Outbox {
             return None;
         }
         let report = self
-            .report_for(queue, (ReportRecipient::Sender, outgoing), &wanted)
+            .report_for(queue, ReportRecipient::Sender, outgoing, &wanted)
             .await;
         Some(report.mail())
     }
@@ -90,7 +90,7 @@ impl Outbox {
             .await?
             .address;
         let reader = ReportRecipient::Owner(owner.as_str());
-        let report = self.report_for(queue, (reader, outgoing), &failures).await;
+        let report = self.report_for(queue, reader, outgoing, &failures).await;
         let recipients: Vec<&str> = failures.iter().map(|(to, _)| to.address.as_str()).collect();
         let number = outgoing.number.0.to_be_bytes();
         let recipients = recipients.join("\0");
@@ -115,7 +115,8 @@ impl Outbox {
     async fn report_for<'a>(
         &'a self,
         queue: AccountQueue,
-        (reader, outgoing): (ReportRecipient<'a>, &'a Outgoing),
+        reader: ReportRecipient<'a>,
+        outgoing: &'a Outgoing,
         statuses: &'a RecipientStatuses<'a>,
     ) -> Report<'a> {
         let original = Original::read(&self.store, queue, &outgoing.mail).await.ok();

@@ -158,7 +158,7 @@ impl Outbox {
             None => return Ok(()),
         };
         self.fallbacks
-            .fall_back(account, (&fallback, inline_blobs), &cause, None)
+            .fall_back(account, &fallback, inline_blobs, &cause, None)
             .await
     }
 

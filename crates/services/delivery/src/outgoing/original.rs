@@ -39,7 +39,7 @@ impl Original {
             DeliveryContent::Inline(bytes) => (bytes.clone(), None),
             DeliveryContent::Stored(stored) => {
                 let begin = store
-                    .read_bytes((queue.group, queue.account), stored.blob, (0, CHUNK_BYTES))
+                    .read_bytes((queue.group, queue.account), stored.blob, 0, CHUNK_BYTES)
                     .await?;
                 (begin, Some(*stored).filter(|stored| stored.size > CHUNK_BYTES))
             }
@@ -84,7 +84,7 @@ impl Original {
             let store = store.clone();
             async move {
                 store
-                    .read_bytes((queue.group, queue.account), stored.blob, (offset, CHUNK_BYTES))
+                    .read_bytes((queue.group, queue.account), stored.blob, offset, CHUNK_BYTES)
                     .await
             }
         });

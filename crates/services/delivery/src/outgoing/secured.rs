@@ -42,9 +42,12 @@ impl Outbox {
             if ended.is_empty() {
                 return Ok(());
             }
-            let content = ("Mail from your account was not sent", &*summary(&ended));
             let notice = OwnerNotice {
-                bytes: self.notifier.compose_notice(&address, content),
+                bytes: self.notifier.compose_notice(
+                    &address,
+                    "Mail from your account was not sent",
+                    &summary(&ended),
+                ),
                 about: TrackingKey::of(&[b"secured", &secured.0.to_be_bytes()]),
                 pause: REPETITION_MAX,
             };

@@ -175,7 +175,7 @@ impl Outbox {
 
     /// Commits the start of an attempt, so that no other leader sends the message. Returns whether it is still queued.
     async fn claim(&self, queue: AccountQueue, attempt: &Attempt) -> Result<bool, StoreError> {
-        self.commit_attempt(queue, attempt, (attempt.until, None)).await?;
+        self.commit_attempt(queue, attempt, attempt.until, None).await?;
         match self.entry(queue.account, attempt.outgoing.number).await {
             // A cancellation is a promise, but an administrator's removal is not worth delaying all other mail.
             Err(_) if attempt.outgoing.mail.hold_until().is_none() => Ok(true),
@@ -270,7 +270,8 @@ impl Outbox {
         &self,
         queue: AccountQueue,
         attempt: &Attempt,
-        (due, last_result): (Timestamp, Option<String>),
+        due: Timestamp,
+        last_result: Option<String>,
     ) -> Result<(), StoreError> {
         let record = Command::Outgoing(OutgoingCommand::RecordAttempt {
             number: attempt.outgoing.number,
@@ -303,7 +304,7 @@ impl Outbox {
         );
         let statuses: Vec<(&OutgoingRecipient, RecipientStatus)> = statuses.collect();
         for (recipient, status) in &statuses {
-            self.log_status(queue, attempt, (*recipient, status));
+            self.log_status(queue, attempt, recipient, status);
         }
         let is_deferred = |(_, status): &(&OutgoingRecipient, RecipientStatus)| {
             matches!(status, RecipientStatus::Deferred(_))
@@ -337,7 +338,7 @@ impl Outbox {
                 Backoff::new(options.pause_min, options.pause_max).pause(attempt.count.saturating_sub(1));
             let due = self.store.steady_now().after(pause);
             let last_result = status.refusal().map(reason);
-            if let Err(error) = self.commit_attempt(queue, attempt, (due, last_result)).await {
+            if let Err(error) = self.commit_attempt(queue, attempt, due, last_result).await {
                 // The due time committed before the attempt still applies.
                 tracing::debug!(
                     account = %queue.account, %error,
@@ -388,7 +389,8 @@ impl Outbox {
         &self,
         queue: AccountQueue,
         attempt: &Attempt,
-        (recipient, status): (&OutgoingRecipient, &RecipientStatus),
+        recipient: &OutgoingRecipient,
+        status: &RecipientStatus,
     ) {
         let result = status.label();
         if let Some(recipients) = self.recipients.get() {

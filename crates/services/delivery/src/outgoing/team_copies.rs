@@ -82,7 +82,7 @@ impl Outbox {
         if let (Some(key), false) = (outgoing.mail.local_key(), local.is_empty()) {
             let (targets, recipients): (Vec<_>, Vec<_>) = local.into_iter().unzip();
             let mut outcomes = vec![deferred(); targets.len()];
-            let stored = self.store_copies(router, (queue, &outgoing.mail, key), &recipients, &mut outcomes);
+            let stored = self.store_copies(router, queue, &outgoing.mail, key, &recipients, &mut outcomes);
             if let Err(error) = stored.await {
                 tracing::info!(account = %queue.account, %error, "failed to store the copies for local targets; deferring them");
             }
@@ -173,7 +173,9 @@ impl Outbox {
     async fn store_copies(
         &self,
         router: &AccountRouter,
-        (queue, mail, key): (AccountQueue, &OutgoingMail, MessageKey),
+        queue: AccountQueue,
+        mail: &OutgoingMail,
+        key: MessageKey,
         recipients: &[Recipient],
         outcomes: &mut [RecipientResult],
     ) -> Result<(), StoreError> {

@@ -52,7 +52,8 @@ impl<'a> DecisionBuilder<'a> {
     pub(super) fn new(
         filter: &'a SieveFilter,
         incoming: &'a Incoming<'a>,
-        (scripts, context): (&'a [NamedScript], &'a ScriptEnvironment),
+        scripts: &'a [NamedScript],
+        context: &'a ScriptEnvironment,
         usual: MailboxName,
     ) -> Self {
         Self {
@@ -119,7 +120,7 @@ impl<'a> DecisionBuilder<'a> {
             Target::Mailbox(choice) => match self.chosen(choice, &store.flags).await? {
                 (None, keep) => keep,
                 (Some(owner), keep) => {
-                    self.add_shared((owner, keep), &choice.origin, content, false);
+                    self.add_shared(owner, keep, &choice.origin, content, false);
                     return Ok(());
                 }
             },
@@ -148,7 +149,8 @@ impl<'a> DecisionBuilder<'a> {
 
     fn add_shared(
         &mut self,
-        (owner, keep): (AccountId, Keep),
+        owner: AccountId,
+        keep: Keep,
         origin: &Origin,
         content: Option<Bytes>,
         is_fcc: bool,
@@ -181,7 +183,7 @@ impl<'a> DecisionBuilder<'a> {
             Destination::Own(found) => (None, found.name, found.keywords),
             Destination::Shared(owner, name) => (Some(owner), name, Vec::new()),
             Destination::Unusable(reason) => {
-                self.record_failure(&choice.origin, ("fileinto", &choice.name), &reason);
+                self.record_failure(&choice.origin, "fileinto", &choice.name, &reason);
                 let otherwise = match self.context.trigger {
                     Some(_) => self.usual.clone(),
                     None => MailboxName::inbox(),
@@ -237,7 +239,8 @@ impl<'a> DecisionBuilder<'a> {
         let script = own_script(
             self.scripts,
             self.context,
-            (origin.script, origin.included.as_ref()),
+            origin.script,
+            origin.included.as_ref(),
         );
         let script = script.filter(|_| self.context.trigger.is_none())?;
         let line = origin.line();
@@ -245,7 +248,7 @@ impl<'a> DecisionBuilder<'a> {
     }
 
     /// Logs that an action cannot be performed, and records the first such failure for the user's script.
-    fn record_failure(&mut self, origin: &Origin, (action, target): (&str, &str), reason: &str) {
+    fn record_failure(&mut self, origin: &Origin, action: &str, target: &str, reason: &str) {
         if self.incoming.is_for_team() {
             // It has none of the mailboxes that the site's scripts expect.
             return;
@@ -288,7 +291,7 @@ impl<'a> DecisionBuilder<'a> {
             account: None,
         };
         let Some(mut forwarded) = self.incoming.forwarded(vec![to], changed).await? else {
-            self.record_failure(&redirect.origin, ("redirect", &redirect.to), "mail loop detected");
+            self.record_failure(&redirect.origin, "redirect", &redirect.to, "mail loop detected");
             return Ok(false);
         };
         // The user who requests DSNs receives them (RFC 6009 §6.1, §7.1).
@@ -331,7 +334,7 @@ impl<'a> DecisionBuilder<'a> {
             match self.chosen(choice, flags).await? {
                 (None, keep) => self.decision.copies.push((keep, message.clone())),
                 (Some(owner), keep) => {
-                    self.add_shared((owner, keep), &choice.origin, Some(message.clone()), true)
+                    self.add_shared(owner, keep, &choice.origin, Some(message.clone()), true)
                 }
             }
         }

@@ -99,7 +99,7 @@ impl SiteScripts {
         if files == before.files {
             return Vec::new();
         }
-        let (site, diagnostics) = Site::of(files, (directory.as_path(), &self.options), &before);
+        let (site, diagnostics) = Site::of(files, directory.as_path(), &self.options, &before);
         *self.current.write() = Arc::new(site);
         diagnostics
     }
@@ -112,7 +112,7 @@ impl SiteScripts {
 }
 
 impl Site {
-    fn of(files: Files, (directory, options): (&Path, &Options), before: &Self) -> (Self, Vec<String>) {
+    fn of(files: Files, directory: &Path, options: &Options, before: &Self) -> (Self, Vec<String>) {
         // If a directory cannot be read, the previous scripts and lists stay in use.
         let (mut scripts, mut lists) = if files.contains_key(Path::new("")) {
             (before.scripts.clone(), before.lists.clone())

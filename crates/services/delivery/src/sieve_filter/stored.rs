@@ -216,14 +216,15 @@ impl SieveFilter {
         &self,
         incoming: &Incoming<'_>,
         script_set: &ScriptSet,
-        (here, mut trigger): (&MailboxName, ScriptTrigger),
+        here: &MailboxName,
+        mut trigger: ScriptTrigger,
     ) -> Result<ScriptResult, StoreError> {
         let _permit = self.reserve_budget(incoming.content.size).await?;
         let message = incoming.bytes(0, incoming.content.size).await?;
         let known = Prefetched::read(incoming, &script_set.scripts).await?;
         let envelope = envelope_of(&message, &incoming.envelope.recipient);
         let mut context = self
-            .context((incoming, message), &script_set.account, known)
+            .context(incoming, message, &script_set.account, known)
             .await?;
         context.included.clone_from(&script_set.included);
         context.envelope = envelope;
@@ -245,7 +246,7 @@ impl SieveFilter {
                 Err(fault.text)
             }
             None => Ok(
-                DecisionBuilder::new(self, incoming, (&script_set.scripts, &context), here.clone())
+                DecisionBuilder::new(self, incoming, &script_set.scripts, &context, here.clone())
                     .decide(outcome)
                     .await?,
             ),

@@ -132,7 +132,7 @@ impl Transfers {
                 );
                 let kept = self
                     .fallbacks
-                    .fall_back(queue.account, (&fallback, Vec::new()), &cause, Some(number))
+                    .fall_back(queue.account, &fallback, Vec::new(), &cause, Some(number))
                     .await;
                 match kept {
                     // It can never be stored, and would block all later transfers of the account.
@@ -174,7 +174,7 @@ impl Transfers {
         let copied = stream::iter(blobs).map(|blob| async move {
             // No body is offloaded while a transfer is queued.
             self.store
-                .store_offloaded_again((queue.group, queue.account), blob)
+                .store_offloaded_again(queue.group, queue.account, blob)
                 .await?;
             let plain = self.store.content_store().decrypt(queue.group, blob).await?;
             router.bring_content(to, plain, queue.group).await?;

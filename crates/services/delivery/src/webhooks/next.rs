@@ -77,7 +77,7 @@ impl Webhooks {
         let blob = records.await.ok()?.first()?.blob;
         let header = self
             .store
-            .read_bytes((queue.group, queue.account), blob, (0, HEADER_BYTES_MAX))
+            .read_bytes((queue.group, queue.account), blob, 0, HEADER_BYTES_MAX)
             .await
             .ok()?;
         let [from, subject] = ["From", "Subject"].map(|name| {

@@ -36,7 +36,7 @@ impl View {
         while update.changes.len() < UPDATE_EMAILS_MAX
             && let Some((&id, _)) = self.changed.first_key_value()
             && self
-                .index_email(id, stamps.get(&id).copied(), (&mut update, &mut threads))
+                .index_email(id, stamps.get(&id).copied(), &mut update, &mut threads)
                 .is_some()
         {
             self.changed.pop_first();
@@ -68,7 +68,8 @@ impl View {
         &mut self,
         id: EmailId,
         new: Option<Stamp>,
-        (update, threads): (&mut IndexUpdate, &mut BTreeMap<ThreadId, bool>),
+        update: &mut IndexUpdate,
+        threads: &mut BTreeMap<ThreadId, bool>,
     ) -> Option<()> {
         let entry = self.emails.get(&id)?;
         let digest = (!entry.copies.is_empty()).then(|| self.digest(entry));

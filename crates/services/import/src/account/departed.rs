@@ -52,7 +52,8 @@ impl Departed {
     /// Returns the UIDs of those messages that have a byte-identical candidate outside `mailbox`.
     pub(super) async fn among(
         &mut self,
-        (account, mailbox): (&Account, Option<MailboxId>),
+        account: &Account,
+        mailbox: Option<MailboxId>,
         candidates: &Candidates,
         messages: &[MessageWithContent],
     ) -> Result<UidSet, ImportError> {

@@ -31,7 +31,8 @@ impl Copies {
     /// Reads the candidates that have the size of one of these messages.
     pub(super) async fn load(
         &mut self,
-        (account, mailbox): (&Account, MailboxId),
+        account: &Account,
+        mailbox: MailboxId,
         messages: &[MessageWithContent],
     ) -> Result<(), ImportError> {
         let sizes = messages.iter().map(|message| message.content.len());
@@ -83,7 +84,8 @@ impl Untracked<'_> {
     /// messages spares a migration in progress from downloading everything again.
     pub(super) async fn adopt(
         self,
-        (account, mailbox): (&Account, MailboxId),
+        account: &Account,
+        mailbox: MailboxId,
         source: &mut dyn Reader,
     ) -> Result<Option<UidMap>, ImportError> {
         let existing = || {
@@ -95,7 +97,7 @@ impl Untracked<'_> {
         let is_same_source = if samples.is_empty() {
             self.seen.is_some()
         } else {
-            compare((account, mailbox), source, &samples).await?.equal == samples.len()
+            compare(account, mailbox, source, &samples).await?.equal == samples.len()
         };
         if !is_same_source {
             return Ok(None);
@@ -143,21 +145,24 @@ fn samples(uids: &UidMap) -> UidMap {
 /// Returns the recorded UIDs that no longer name the same messages at a source without reliable UIDs. Compares all messages
 /// if the state file that numbered them is lost or a sample differs.
 pub(super) async fn stale(
-    here: (&Account, MailboxId),
+    account: &Account,
+    mailbox: MailboxId,
     source: &mut dyn Reader,
-    (uids, listed, contents): (&UidMap, &UidSet, &Contents),
+    uids: &UidMap,
+    listed: &UidSet,
+    contents: &Contents,
     has_state: bool,
 ) -> Result<UidSet, ImportError> {
     let common = comparable(uids, listed, contents);
     if has_state
-        && compare(here, source, &samples(&common))
+        && compare(account, mailbox, source, &samples(&common))
             .await?
             .different
             .is_empty()
     {
         return Ok(UidSet::new());
     }
-    let mut stale = compare(here, source, &common).await?.different;
+    let mut stale = compare(account, mailbox, source, &common).await?.different;
     if !stale.is_empty() {
         // These may be other files altogether, so they prove nothing about the messages that cannot be compared.
         stale.extend(uids.keys().filter(|uid| !common.contains_key(uid)).copied());
@@ -174,7 +179,8 @@ struct Comparison {
 }
 
 async fn compare(
-    (account, mailbox): (&Account, MailboxId),
+    account: &Account,
+    mailbox: MailboxId,
     source: &mut dyn Reader,
     uids: &UidMap,
 ) -> Result<Comparison, ImportError> {

@@ -207,8 +207,17 @@ impl AccountWriter {
         let context = Arc::clone(&self.context);
         let known = self.uids.clone();
         let has_state = self.seen.is_some();
-        let messages = (&known, listed, self.contents().await?);
-        let uids = stale((&context.account, mailbox), source, messages, has_state).await?;
+        let contents = self.contents().await?;
+        let uids = stale(
+            &context.account,
+            mailbox,
+            source,
+            &known,
+            listed,
+            contents,
+            has_state,
+        )
+        .await?;
         let unlinked = self.uids.extract_if(.., |uid, _| uids.contains(*uid));
         self.returning.unlinked = unlinked.map(|(_, local)| local).collect();
         if let (Protocol::Tracked(origin), false) = (&self.protocol, uids.is_empty()) {
@@ -232,7 +241,7 @@ impl AccountWriter {
             self.copies = Some(Copies::among(self.contents().await?, &claimed));
         }
         let copies = self.copies.get_or_insert_default();
-        copies.load((&self.context.account, id), messages).await?;
+        copies.load(&self.context.account, id, messages).await?;
         let mut found = UidMap::new();
         messages.retain(|message| {
             let pair = message.uid.zip(copies.take(message));
@@ -380,7 +389,7 @@ impl Writer for AccountWriter {
             listed,
             is_in_use: context.is_in_use(),
         };
-        match untracked.adopt((&context.account, id), source).await? {
+        match untracked.adopt(&context.account, id, source).await? {
             Some(uids) => self.link(uids).await?,
             None => {
                 if let Protocol::Untracked { numbered_from } = &mut self.protocol {

@@ -85,7 +85,7 @@ impl<L: Location> MailboxInventory<L> {
         }
         self.check_uid_space();
         let known: Vec<_> = self.messages.iter().map(|one| (one.digest, one.uid)).collect();
-        let (uid_validity, uids) = state.number(&self.key, (self.uid_validity, self.uid_next), &known)?;
+        let (uid_validity, uids) = state.number(&self.key, self.uid_validity, self.uid_next, &known)?;
         let messages: BTreeMap<_, _> = uids.into_iter().zip(self.messages).collect();
         let after_last = messages.last_key_value().and_then(|(uid, _)| uid.next());
         Ok(Box::new(FileReader {

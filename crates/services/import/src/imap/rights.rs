@@ -34,7 +34,8 @@ struct Acl {
 pub(super) async fn fetch_acls(
     connection: &mut Connection,
     inventory: &mut AccountInventory,
-    (user_map, user): (&UserMap, &str),
+    user_map: &UserMap,
+    user: &str,
 ) -> Result<(), ImportError> {
     for chunk in inventory.mailboxes.chunks(PIPELINE_DEPTH) {
         let mut tags = Vec::with_capacity(chunk.len());
@@ -55,7 +56,7 @@ pub(super) async fn fetch_acls(
             };
             let mut list = Acl::default();
             for entries in response.named("ACL").filter_map(|values| values.get(1..)) {
-                list.read(entries, (user_map, user));
+                list.read(entries, user_map, user);
             }
             let grants = list
                 .entries
@@ -86,7 +87,7 @@ pub(super) async fn fetch_acls(
 
 impl Acl {
     /// Parses pairs of identifier and rights; a `-` before the identifier marks negative rights.
-    fn read(&mut self, entries: &[Value], (user_map, user): (&UserMap, &str)) {
+    fn read(&mut self, entries: &[Value], user_map: &UserMap, user: &str) {
         let text = |value: Option<&Value>| {
             let bytes = value.and_then(Value::bytes);
             bytes
@@ -156,7 +157,7 @@ mod tests {
         ];
         let values = words.map(|word| Value::Atom(Bytes::from_static(word.as_bytes())));
         let mut list = Acl::default();
-        list.read(&values, (&user_map, "anna"));
+        list.read(&values, &user_map, "anna");
         let rights = |letters| Rights::parse(letters).expect("rights");
         let expected = [
             (None, (rights("l"), Rights::NONE)),

@@ -100,8 +100,13 @@ impl Source for ImapSource {
         let uses = inventory.mailboxes.iter_mut();
         guess_uses(uses.map(|found| (&found.name, &mut found.special_use)));
         if connection.offers("ACL") {
-            let whose = (&*self.options.user_map, self.options.user.as_str());
-            rights::fetch_acls(&mut connection, &mut inventory, whose).await?;
+            rights::fetch_acls(
+                &mut connection,
+                &mut inventory,
+                &self.options.user_map,
+                self.options.user.as_str(),
+            )
+            .await?;
         }
         if connection.offers("METADATA") {
             annotations::fetch_annotations(&mut connection, &mut inventory).await?;

@@ -25,7 +25,8 @@ impl State {
     pub(crate) fn number(
         &self,
         name: &str,
-        (validity, next): (Option<UidValidity>, Option<Uid>),
+        validity: Option<UidValidity>,
+        next: Option<Uid>,
         messages: &[(u64, Option<Uid>)],
     ) -> Result<(Option<UidValidity>, Vec<Uid>), ImportError> {
         let mut lines = self.0.lock();

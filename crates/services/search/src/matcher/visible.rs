@@ -82,7 +82,8 @@ impl VisibleCondition {
                     is_sufficient,
                     name,
                 }),
-                (in_header, in_body),
+                in_header,
+                in_body,
             )
         }));
         let words = first..queries.len();
@@ -92,19 +93,16 @@ impl VisibleCondition {
         } else {
             IndexQuery::header(&needle.indexed())
         };
-        let [truncated, literal] = [
-            IndexQuery::word(Arc::new(Truncated), (in_header, in_body)),
-            literal,
-        ]
-        .map(|query| {
-            queries
-                .iter()
-                .position(|known| *known == query)
-                .unwrap_or_else(|| {
-                    queries.push(query);
-                    queries.len() - 1
-                })
-        });
+        let [truncated, literal] =
+            [IndexQuery::word(Arc::new(Truncated), in_header, in_body), literal].map(|query| {
+                queries
+                    .iter()
+                    .position(|known| *known == query)
+                    .unwrap_or_else(|| {
+                        queries.push(query);
+                        queries.len() - 1
+                    })
+            });
         Some(Self {
             folded,
             words,

@@ -101,7 +101,7 @@ impl TextIndexes {
     }
 
     /// Returns the state of the index of a group on a node. Blocks.
-    pub(crate) fn status(&self, group: GroupId, (node, now): (&str, Timestamp)) -> TextIndexStatus {
+    pub(crate) fn status(&self, group: GroupId, node: &str, now: Timestamp) -> TextIndexStatus {
         // An unreadable index is discarded, and then holds no messages.
         let messages = if self.has(group) {
             self.with(group, |index| Ok(index.len())).unwrap_or(0)

@@ -124,7 +124,7 @@ fn search_results_are_the_same_with_and_without_index() {
             .flat_map(|key| comparators.map(|comparator| (key, comparator)));
         let of_words = words.iter().map(|key| (key, Comparator::default()));
         for (key, comparator) in conditions.chain(of_words) {
-            let matcher = || Matcher::new((key, comparator), &[]);
+            let matcher = || Matcher::new(key, comparator, &[]);
             let (plain, mut helped) = (matcher(), matcher());
             let lookup = indexes.lookup(GROUP, ACCOUNT, helped.queries());
             let lookup = lookup.expect("the query succeeds");
@@ -159,7 +159,7 @@ fn index_and_scan_find_the_source_and_the_rendered_text_of_html() {
     let absent = ["creme", "link>мир café"].map(|text| (text, false));
     for (text, expected) in present.into_iter().chain(absent) {
         let key = SearchKey::Body(text.to_owned());
-        let mut matcher = Matcher::new((&key, Comparator::default()), &[]);
+        let mut matcher = Matcher::new(&key, Comparator::default(), &[]);
         assert_eq!(matches(&matcher, &messages, blob), expected, "scan: {text}");
         let lookup = indexes.lookup(GROUP, ACCOUNT, matcher.queries());
         matcher.set_index_response(lookup.expect("the query succeeds"));
@@ -286,8 +286,7 @@ fn only_the_failed_index_is_discarded() {
 }
 
 fn complete(indexes: &TextIndexes, messages: &[BlobId]) {
-    let messages = (ModSeq(1), messages.to_vec());
-    let queued = indexes.complete((GROUP, ACCOUNT), messages, |_| true);
+    let queued = indexes.complete(GROUP, ACCOUNT, ModSeq(1), messages.to_vec(), |_| true);
     queued.expect("queued");
 }
 

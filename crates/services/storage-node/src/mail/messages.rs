@@ -54,9 +54,8 @@ pub(super) fn stream(
     };
     let batches = if parts.uidl {
         let store = store.clone();
-        let location = (caller.owner, mailbox);
         batches
-            .and_then(move |batch| with_uidls(store.clone(), location, batch))
+            .and_then(move |batch| with_uidls(store.clone(), caller.owner, mailbox, batch))
             .boxed()
     } else {
         batches
@@ -117,7 +116,8 @@ pub(super) fn without_summary(record: MessageRecord) -> FetchedMessage {
 /// Adds the POP3 UIDLs that imported messages had on their source servers.
 async fn with_uidls(
     store: AccountStore,
-    (account, mailbox): (AccountId, MailboxId),
+    account: AccountId,
+    mailbox: MailboxId,
     mut batch: Vec<FetchedMessage>,
 ) -> Result<Vec<FetchedMessage>, StoreError> {
     let uids: UidSet = batch.iter().map(|message| message.record.uid).collect();

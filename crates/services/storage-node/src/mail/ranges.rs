@@ -216,10 +216,10 @@ fn read_all(
     let lane = Lane::of(&located);
     let portions = futures::stream::iter(Portions(located));
     let first_store = store.clone();
-    let how = (policy, lane);
     let ahead = portions.map(move |portion| {
         let parts = Arc::new(portion);
-        read_portion(first_store.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
+        read_portion(first_store.clone(), owner, Arc::clone(&parts), policy, lane)
+            .map(|chunks| (parts, chunks))
     });
     let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
         // The previous portion may have fetched the same body since. An error within a message costs the client its connection.
@@ -229,7 +229,7 @@ fn read_all(
         let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
             && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
         if is_outdated {
-            read_portion(store.clone(), owner, parts, how)
+            read_portion(store.clone(), owner, parts, policy, lane)
                 .boxed()
                 .left_future()
         } else {
@@ -313,7 +313,8 @@ async fn read_portion(
     store: AccountStore,
     owner: (GroupId, AccountId),
     parts: Arc<Vec<Part>>,
-    (policy, lane): (Policy, Lane),
+    policy: Policy,
+    lane: Lane,
 ) -> Vec<Result<ContentChunk, StoreError>> {
     let mut chunks = Vec::with_capacity(parts.len());
     // The part whose content was last fetched, so that it is not fetched twice.
@@ -398,14 +399,16 @@ async fn fetch(
 ) -> Result<Fetched, StoreError> {
     let leads = store.replication().leads(owner.0);
     let fetched = match on_missing {
-        OnMissing::Fetch => store.fetch_missing(owner, blob).await,
+        OnMissing::Fetch => store.fetch_missing(owner.0, owner.1, blob).await,
         OnMissing::Report if !leads => return Err(StoreError::ContentUnavailable),
-        OnMissing::Report | OnMissing::ReadBucket => match store.fetch_offloaded(owner, blob).await {
-            Ok(false) => return Err(StoreError::ContentUnavailable),
-            fetched => fetched.map(|_| Fetched::FromBucket),
-        },
+        OnMissing::Report | OnMissing::ReadBucket => {
+            match store.fetch_offloaded(owner.0, owner.1, blob).await {
+                Ok(false) => return Err(StoreError::ContentUnavailable),
+                fetched => fetched.map(|_| Fetched::FromBucket),
+            }
+        }
     };
-    store.examined((owner, blob), fetched).await
+    store.examined(owner, blob, fetched).await
 }
 
 /// Reads parts for one time slice or up to the first failure, and returns that error too.

@@ -60,7 +60,8 @@ async fn access_key(
 pub(super) async fn open(
     store: &AccountStore,
     caller: &Caller,
-    (url, token): (&UrlAuth, &Bytes),
+    url: &UrlAuth,
+    token: &Bytes,
     is_in_audience: bool,
 ) -> Result<Option<UrlAuthMessage>, StoreError> {
     let wanted = url.clone();

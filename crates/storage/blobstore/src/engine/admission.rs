@@ -62,7 +62,7 @@ impl<'i> Admission<'i> {
                 Some(touched) => self.renew(*key, *time, touched, lines.clone()),
                 None => {
                     self.changed.insert(*key, Some(*time));
-                    manifest(*key, *time, *len, (lines, lines))
+                    manifest(*key, *time, *len, lines, lines)
                 }
             },
             Change::Chunk(chunk) => admit_chunk(chunk),
@@ -123,7 +123,7 @@ impl<'i> Admission<'i> {
             } => match self.undisturbed(key, |blob| blob.location == *from) {
                 Some(time) => {
                     self.changed.insert(*key, Some(time));
-                    manifest(*key, time, *len, (lines, moved))
+                    manifest(*key, time, *len, lines, moved)
                 }
                 None => Admitted::Effect(Effect::Release(moved.clone()), Outcome::Skipped),
             },
@@ -267,7 +267,8 @@ fn manifest<'c>(
     key: Key,
     time: UnixSeconds,
     len: u64,
-    (lines, pending): (&[ManifestEntry], &[ManifestEntry]),
+    lines: &[ManifestEntry],
+    pending: &[ManifestEntry],
 ) -> Admitted<'c> {
     let content = ManifestEntry::encode_table(lines);
     let mut header = header(RecordKind::Manifest, key, time, &content);

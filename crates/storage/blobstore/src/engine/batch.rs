@@ -64,7 +64,7 @@ impl<'c> Batch<'c> {
         header.durable_sectors = self.durable_sectors;
         let encoded = header.encode(self.next);
         let RecordAddress { segment, offset, .. } = self.next;
-        self.records.add(header.kind, (offset, &encoded), &content);
+        self.records.add(header.kind, offset, &encoded, &content);
         let len = encoded.len() + content.len();
         let (padding, _) = PADDING.split_at(len.next_multiple_of(RECORD_ALIGNMENT) - len);
         self.parts.extend([encoded.into(), content, padding.into()]);

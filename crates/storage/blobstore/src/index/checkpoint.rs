@@ -110,7 +110,7 @@ impl Checkpoint {
             &bytes,
         ]
         .concat();
-        replace(disk, (dir, FILE_NAME), |file| {
+        replace(disk, dir, FILE_NAME, |file| {
             file.write_all_at(&bytes, 0)?;
             file.sync_data()
         })

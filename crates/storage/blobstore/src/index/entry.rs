@@ -139,7 +139,8 @@ pub(crate) fn parts_of(lines: &[ManifestEntry]) -> Parts {
     parts.into_iter().collect()
 }
 
-pub(super) fn put_key(out: &mut Vec<u8>, (group, blob): &Key) {
+pub(super) fn put_key(out: &mut Vec<u8>, key: &Key) {
+    let (group, blob) = key;
     put_varints(out, [group.0]);
     out.extend_from_slice(&blob.0);
 }
@@ -148,7 +149,8 @@ pub(super) fn read_key(reader: &mut Reader<'_>) -> Option<Key> {
     Some((GroupId(reader.varint()?), BlobId(reader.array()?)))
 }
 
-pub(super) fn put_entry(out: &mut Vec<u8>, (key, blob): &Entry) {
+pub(super) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
+    let (key, blob) = entry;
     let mut value = Vec::with_capacity(64);
     if let Some(blob) = blob {
         blob.encode(&mut value);

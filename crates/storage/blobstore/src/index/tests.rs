@@ -48,7 +48,7 @@ fn open(disk: &SimDisk) -> Index {
         index_changes_max: 100,
         ..BlobStoreOptions::default()
     };
-    Index::open(RunFiles::new(disk, dir), (1, checkpoint), &options).unwrap()
+    Index::open(RunFiles::new(disk, dir), 1, checkpoint, &options).unwrap()
 }
 
 /// Returns an entry that differs for each `time`, with every optional field in some of them.

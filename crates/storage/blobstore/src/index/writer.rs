@@ -48,7 +48,8 @@ impl Index {
     /// Opens the index of a checkpoint. Without one, or if any of its runs is unusable, the index is empty.
     pub(crate) fn open(
         files: Arc<RunFiles>,
-        (salt, checkpoint): (u64, Option<Checkpoint>),
+        salt: u64,
+        checkpoint: Option<Checkpoint>,
         options: &BlobStoreOptions,
     ) -> Result<Self> {
         let mut state = State::default();

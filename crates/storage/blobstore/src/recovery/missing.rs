@@ -19,7 +19,7 @@ const NEWEST_FILE: &str = "0-newest";
 
 /// Records a new segment, unless the disk is full.
 pub(crate) fn record_newest(disk: &dyn Disk, dir: &DiskPath, segment: SegmentId) -> disk::Result<()> {
-    let written = replace(disk, (dir, NEWEST_FILE), |file| {
+    let written = replace(disk, dir, NEWEST_FILE, |file| {
         file.write_all_at(&[segment.0, !segment.0].map(u64::to_le_bytes).concat(), 0)?;
         file.sync_data()
     });
@@ -40,7 +40,8 @@ fn recorded_newest(disk: &dyn Disk, dir: &DiskPath) -> Option<SegmentId> {
 
 /// Returns the segments that are missing or cut short, in ascending order, and what the latter have lost.
 pub(super) fn find(
-    (files, names): (&IndexFiles<'_>, &[String]),
+    files: &IndexFiles<'_>,
+    names: &[String],
     candidates: &BTreeMap<SegmentId, SegmentFile>,
     checkpoint: Option<&Checkpoint>,
 ) -> Result<(Vec<SegmentId>, Vec<DamagedRange>)> {

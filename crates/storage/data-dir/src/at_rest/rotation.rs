@@ -91,7 +91,7 @@ impl KeyRotation {
                 all = Some(newest);
                 continue;
             }
-            self.renew(outdated, (newest, &mut bodies)).await?;
+            self.renew(outdated, newest, &mut bodies).await?;
         }
     }
 
@@ -156,7 +156,8 @@ impl KeyRotation {
     async fn renew(
         &self,
         outdated: Vec<StoredFile>,
-        (newest, bodies): (DataKeyNumber, &mut Option<DataKeyNumber>),
+        newest: DataKeyNumber,
+        bodies: &mut Option<DataKeyNumber>,
     ) -> Result<(), Failure> {
         let has_bodies = outdated.iter().any(|file| file.part() == BODIES);
         for file in outdated.into_iter().filter(|file| file.part() != BODIES) {

@@ -138,7 +138,7 @@ impl Replay {
         }
         let highest = match (frame.kind, checkpoint) {
             (FrameKind::Append | FrameKind::Carry, _) => Some(frame.index),
-            (_, Some(state)) => last_of(state.entries),
+            (_, Some(state)) => last_of(state.entries.0, state.entries.1),
             _ => None,
         };
         if let Some(broken) = self
@@ -215,6 +215,6 @@ impl Replay {
     }
 }
 
-fn last_of((first, count): (LogIndex, u64)) -> Option<LogIndex> {
+fn last_of(first: LogIndex, count: u64) -> Option<LogIndex> {
     (count > 0).then(|| LogIndex(first.0.saturating_add(count - 1)))
 }

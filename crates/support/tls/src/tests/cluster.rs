@@ -45,7 +45,7 @@ fn process(
 async fn handshake(from: &ClusterTls, to: &ClusterTls, expected: ExpectedPeer) -> Ends {
     let (near, far) = tokio::io::duplex(64 * 1024);
     tokio::join!(
-        from.connect(near, ("there:7700", &expected), DEADLINE),
+        from.connect(near, "there:7700", &expected, DEADLINE),
         to.accept(far, here(), DEADLINE)
     )
 }

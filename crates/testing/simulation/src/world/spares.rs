@@ -29,7 +29,7 @@ impl World {
         let nodes = nodes_seen_from(from, &self.nodes, &process);
         let announcement = self.machine(name).announcement();
         async move {
-            let joining = JoiningNode::new(&announcement.name, None, true, (&access, &nodes));
+            let joining = JoiningNode::new(&announcement.name, None, true, &access, &nodes);
             joining.join(&announcement).await
         }
     }

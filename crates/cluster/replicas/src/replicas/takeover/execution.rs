@@ -42,7 +42,7 @@ impl Replicas {
             let (lost, forced): (Vec<_>, Vec<_>) =
                 alone.partition(|(id, _)| order.sites.reconciliation.lost.contains(id));
             for (group, replica) in forced.iter().copied() {
-                let forced = self.force_voter((group, replica), order.takeover.0).await;
+                let forced = self.force_voter(group, replica, order.takeover.0).await;
                 forced.map_err(|source| StartError::Replica { group, source })?;
             }
             self.persist_topology(&order).await?;
@@ -56,8 +56,8 @@ impl Replicas {
                 .into_keys()
                 .collect();
             self.reconcile(&placement, &released).await?;
-            for replica in lost {
-                self.skip_terms(replica, order.takeover.0).await?;
+            for (group, replica) in lost {
+                self.skip_terms(group, replica, order.takeover.0).await?;
                 self.reconcile(&placement, &released).await?;
             }
             *self.inner.assigned.lock() = Some(Arc::new(placement));
@@ -99,13 +99,13 @@ impl Replicas {
         Box::pin(async move { self.save_order(None).await })
     }
 
-    async fn force_voter(&self, replica: (GroupId, ReplicaId), term_min: u64) -> Result<(), Error> {
-        let mut recovered = self.recover(replica, GapPolicy::Refuse).await;
+    async fn force_voter(&self, group: GroupId, replica: ReplicaId, term_min: u64) -> Result<(), Error> {
+        let mut recovered = self.recover(group, replica, GapPolicy::Refuse).await;
         if self.rebuild_lost(&recovered).await? {
-            recovered = self.recover(replica, GapPolicy::Refuse).await;
+            recovered = self.recover(group, replica, GapPolicy::Refuse).await;
         }
         recovered?;
-        if self.inner.groups.force_single_voter(replica.1, term_min).await? {
+        if self.inner.groups.force_single_voter(replica, term_min).await? {
             Ok(())
         } else {
             Err(Error::Failed {
@@ -115,11 +115,7 @@ impl Replicas {
     }
 
     /// Stops a replica that has just bootstrapped its group, and raises its term, by which the backup tells its history from the lost one.
-    async fn skip_terms(
-        &self,
-        (group, replica): (GroupId, ReplicaId),
-        term_min: u64,
-    ) -> Result<(), StartError> {
+    async fn skip_terms(&self, group: GroupId, replica: ReplicaId, term_min: u64) -> Result<(), StartError> {
         self.await_leadership(group)
             .await
             .map_err(|error| failed(group, &error))?;

@@ -24,7 +24,12 @@ const CONCURRENT_BATCHES_MAX: usize = 8;
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 /// The account and mailbox that receive the messages, and their origin if the import is tracked.
-type Destination = (AccountSelector, MailboxId, Option<ImportOrigin>);
+#[derive(Clone)]
+pub(super) struct Destination {
+    pub(super) account: AccountSelector,
+    pub(super) mailbox: MailboxId,
+    pub(super) origin: Option<ImportOrigin>,
+}
 
 /// The client side.
 pub(super) async fn send(
@@ -41,9 +46,14 @@ pub(super) async fn send(
 
 /// Splits messages into the requests of one stream.
 fn requests(
-    (account, mailbox, origin): Destination,
+    destination: Destination,
     messages: Vec<MessageWithContent>,
 ) -> Vec<proto::ImportMessagesRequest> {
+    let Destination {
+        account,
+        mailbox,
+        origin,
+    } = destination;
     let mut requests = Vec::new();
     for batch in in_batches(messages) {
         let mut messages: Vec<proto::MessageToImport> = batch.into_wire();
@@ -85,7 +95,7 @@ pub(super) async fn receive(
     let mut batches = Streamed::new(batches(requests).map_err(Status::from));
     let first = batches.try_next().await?;
     let may_reorder = |batch: &Batch| {
-        batch.destination.2.is_none() && batch.messages.iter().all(|message| message.uid.is_some())
+        batch.destination.origin.is_none() && batch.messages.iter().all(|message| message.uid.is_some())
     };
     let concurrency = if first.as_ref().is_some_and(may_reorder) {
         CONCURRENT_BATCHES_MAX
@@ -97,7 +107,11 @@ pub(super) async fn receive(
     let added = batches.map_ok(move |batch| {
         let import = Arc::clone(&import);
         async move {
-            let (account, mailbox, origin) = batch.destination;
+            let Destination {
+                account,
+                mailbox,
+                origin,
+            } = batch.destination;
             let messages = batch.messages;
             let added = match origin {
                 Some(origin) => {
@@ -130,11 +144,11 @@ fn batches(
             Some(destination) => destination,
             None => {
                 let origin = Wire::from_wire(first.origin.take())?;
-                (
-                    Wire::from_wire(first.account.take())?,
-                    MailboxId(first.mailbox),
+                Destination {
+                    account: Wire::from_wire(first.account.take())?,
+                    mailbox: MailboxId(first.mailbox),
                     origin,
-                )
+                }
             }
         };
         if first.goes_on {

@@ -50,7 +50,7 @@ pub(super) fn run(work: &mut Workspace<'_>, import: &TrackedImport) -> Result<Re
         ImportStep::Link { uids, .. } => link(work, &mut rows, uids)?,
         ImportStep::Unlink { uids, .. } => drop(unlink(work, &mut rows, origin, uids)?),
         ImportStep::Changes { flags, gone, .. } => {
-            reply.imported = change(work, &mut rows, import, (flags, gone))?
+            reply.imported = change(work, &mut rows, import, flags, gone)?
         }
         ImportStep::Finish {
             uid_next,
@@ -242,7 +242,8 @@ fn change(
     work: &mut Workspace<'_>,
     rows: &mut OriginRows,
     import: &TrackedImport,
-    (flags, gone): (&[(Uid, NamedFlags)], &UidSet),
+    flags: &[(Uid, NamedFlags)],
+    gone: &UidSet,
 ) -> Result<UidSet, Abort> {
     check_may_change(work, import, !gone.is_empty())?;
     let id = rows.mailbox;

@@ -71,7 +71,7 @@ fn redated_mail_expires_by_its_true_time() {
             }))
             .expect("redated");
         assert!(!is_due(&fixture));
-        let found = read::deleted(&fixture.rows, None, (day(10), day(11))).expect("intact rows");
+        let found = read::deleted(&fixture.rows, None, day(10), day(11)).expect("intact rows");
         assert_eq!((found.messages.len(), found.mailboxes.len()), (2, 1));
     }
 }

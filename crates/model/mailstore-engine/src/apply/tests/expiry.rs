@@ -19,7 +19,7 @@ fn oldest_messages_expire_regardless_of_flags() {
     assert!(expired(&fixture, SpecialUse::SENT, START).is_empty());
     assert!(expired(&fixture, SpecialUse::TRASH, later).is_empty());
     assert_eq!(expired(&fixture, SpecialUse::SENT, later), [(sent, later)]);
-    let first = read::saved_before(&fixture.rows, sent, (later, 1)).expect("intact rows");
+    let first = read::saved_before(&fixture.rows, sent, later, 1).expect("intact rows");
     assert_eq!(first, uids(&[1]));
     let gone = fixture.run(Command::Message(MessageCommand::Expire(Expire {
         mailbox: sent,

@@ -40,8 +40,7 @@ impl Fixture {
 
     fn deleted(&self, mailbox: Option<&str>) -> FoundDeleted {
         let mailbox = mailbox.map(name);
-        let always = (Timestamp(0), Timestamp(u64::MAX));
-        read::deleted(&self.rows, mailbox.as_ref(), always).expect("intact rows")
+        read::deleted(&self.rows, mailbox.as_ref(), Timestamp(0), Timestamp(u64::MAX)).expect("intact rows")
     }
 
     /// Restores the deleted mail of one mailbox, or of all.

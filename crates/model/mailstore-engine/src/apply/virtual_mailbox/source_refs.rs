@@ -59,9 +59,12 @@ impl SourceRefs {
         work: &Workspace<'_>,
         location: MessageLocation,
     ) -> Result<&mut (RefBlock, bool), TableError> {
-        let mailboxes = (self.mailbox, location.mailbox);
         let number = block::of(location.uid);
-        self.block(work, key::back_refs(mailboxes, number), number)
+        self.block(
+            work,
+            key::back_refs(self.mailbox, location.mailbox, number),
+            number,
+        )
     }
 
     /// Returns the source location of a shown message.

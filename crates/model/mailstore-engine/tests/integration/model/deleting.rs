@@ -66,7 +66,7 @@ fn restore(rows: &mut MemoryRows, log: &[Entry]) -> usize {
     };
     let unlimited = AccountCommand::SetLimits(QuotaLimits::default());
     assert_eq!(commit(rows, Command::Account(unlimited)), Ok(Reply::Done));
-    let found = read::deleted(rows, None, (Timestamp(0), Timestamp(u64::MAX))).expect("intact rows");
+    let found = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX)).expect("intact rows");
     let deleted = messages_in(rows, MailboxId::DELETED);
     let expected = sorted(messages(rows).into_values().chain(deleted.values().copied()));
     let restored = commit(

@@ -167,7 +167,7 @@ async fn find(connection: &mut Connection, url: &[u8]) -> Result<Option<SectionR
         return Ok(None);
     }
     let source: Result<_, StoreError> =
-        SectionReader::open(&store, (mailbox.id, uid), fetch_item_of(url)).await;
+        SectionReader::open(&store, mailbox.id, uid, fetch_item_of(url)).await;
     Ok(source?)
 }
 

@@ -64,7 +64,8 @@ pub(super) async fn fetch(
             connection,
             job,
             uids,
-            (prefetched.batch, prefetched.content),
+            prefetched.batch,
+            prefetched.content,
             &mut counts,
         )
         .await?;
@@ -83,7 +84,8 @@ pub(super) async fn fetch(
                         connection,
                         job,
                         uids,
-                        (batch, PrefetchedContent::default()),
+                        batch,
+                        PrefetchedContent::default(),
                         &mut counts,
                     )
                     .await?;
@@ -117,7 +119,8 @@ async fn write_batch(
     connection: &mut Connection,
     job: &mut FetchJob,
     uids: &UidSet,
-    (batch, content): (Vec<FetchedMessage>, PrefetchedContent),
+    batch: Vec<FetchedMessage>,
+    content: PrefetchedContent,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
     let summaries = batch.iter().filter_map(|fetched| fetched.summary.as_ref());
@@ -138,7 +141,7 @@ async fn write_batch(
         let uid = fetched.record.uid;
         let is_gone = job.view.is_some() && job.state(uid).0.is_none();
         if let Some(number) = walk.number(uid).and_then(convert::wire_seq).filter(|_| !is_gone) {
-            let message = prepare(job, (number, fetched), selected.last_slice);
+            let message = prepare(job, number, fetched, selected.last_slice);
             if message.pieces.contains(&Piece::Undecodable) {
                 counts.undecodable += 1;
             } else {
@@ -149,9 +152,13 @@ async fn write_batch(
     let ranges = messages
         .iter()
         .flat_map(|message| pieces::ranges(message.record.uid, &message.pieces));
-    let source = (selected.mailbox, ContentTicket::of(&batch));
-    let mut reader =
-        ContentReader::new(connection.store()?, source, ranges.collect()).with_prefetched(content);
+    let mut reader = ContentReader::new(
+        connection.store()?,
+        selected.mailbox,
+        ContentTicket::of(&batch),
+        ranges.collect(),
+    )
+    .with_prefetched(content);
     let mut rest = messages.as_slice();
     while !rest.is_empty() {
         let mut bytes = 0;
@@ -164,7 +171,7 @@ async fn write_batch(
             length => (length, Extent::Whole),
         };
         let (window, later) = rest.split_at(length);
-        write_window(connection, job, (window, extent), &mut reader, counts).await?;
+        write_window(connection, job, window, extent, &mut reader, counts).await?;
         rest = later;
     }
     Ok(())
@@ -174,7 +181,8 @@ async fn write_batch(
 async fn write_window(
     connection: &mut Connection,
     job: &mut FetchJob,
-    (messages, extent): (&[Message<'_>], Extent),
+    messages: &[Message<'_>],
+    extent: Extent,
     reader: &mut ContentReader,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
@@ -219,7 +227,8 @@ async fn write_window(
 /// Locates a message's sections. A missing summary fails only that message.
 fn prepare<'a>(
     job: &FetchJob,
-    (number, fetched): (SeqNum, &'a FetchedMessage),
+    number: SeqNum,
+    fetched: &'a FetchedMessage,
     last_slice: Option<LastSlice>,
 ) -> Message<'a> {
     let record = &fetched.record;
@@ -289,9 +298,9 @@ fn write_head(
         needs_uid: enabled.condstore && !enabled.uid_only,
     });
     let out = connection.out();
-    let mut writer = report::begin_fetch((message.number, uid), enabled, out);
+    let mut writer = report::begin_fetch(message.number, uid, enabled, out);
     write::head(&mut writer, &job.plan, message.record, shown.as_ref(), out);
-    write::summary(&mut writer, &job.plan, (message.record, message.summary), out);
+    write::summary(&mut writer, &job.plan, message.record, message.summary, out);
     Ok(writer)
 }
 
@@ -322,7 +331,7 @@ async fn write_message(
             Piece::Decoded(encoded) => {
                 let writer = &mut writer;
                 let uid = message.record.uid;
-                send_decoded(connection, (writer, item), reader, (uid, encoded)).await?;
+                send_decoded(connection, writer, item, reader, uid, encoded).await?;
             }
             Piece::Size(bytes) => {
                 let name = write::body_name(&item.label);
@@ -349,9 +358,11 @@ fn write_buffered(connection: &mut Connection, writer: &mut FetchWriter, item: &
 /// Sends a decoded part or a slice of it, and records where a slice ended.
 async fn send_decoded(
     connection: &mut Connection,
-    (writer, item): (&mut FetchWriter, &SectionItem),
+    writer: &mut FetchWriter,
+    item: &SectionItem,
     reader: &mut ContentReader,
-    (uid, encoded): (Uid, &EncodedBody),
+    uid: Uid,
+    encoded: &EncodedBody,
 ) -> Result<(), Failure> {
     let name = write::body_name(&item.label);
     let announce = |out: &mut Vec<u8>, bytes: u64, has_nul: bool| {

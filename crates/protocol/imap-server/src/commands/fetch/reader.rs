@@ -63,7 +63,8 @@ pub(super) struct ContentReader {
 impl ContentReader {
     pub(super) fn new(
         store: Arc<AccountStore>,
-        (mailbox, ticket): (MailboxId, Option<ContentTicket>),
+        mailbox: MailboxId,
+        ticket: Option<ContentTicket>,
         ranges: Vec<ContentRange>,
     ) -> Self {
         Self {

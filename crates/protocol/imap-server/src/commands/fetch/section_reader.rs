@@ -25,7 +25,8 @@ impl SectionReader {
     /// Finds a section; `None` if there is no such message or part.
     pub(in crate::commands) async fn open(
         store: &Arc<AccountStore>,
-        (mailbox, uid): (MailboxId, Uid),
+        mailbox: MailboxId,
+        uid: Uid,
         section: FetchItem,
     ) -> Result<Option<Self>, StoreError> {
         let plan = Plan::new(&[section]);
@@ -71,7 +72,7 @@ impl SectionReader {
         };
         let found = pieces::pieces(plan, fetched.record.size, summary);
         let ranges = pieces::ranges(fetched.record.uid, &found).collect();
-        let mut reader = ContentReader::new(Arc::clone(store), (mailbox, ContentTicket::of(batch)), ranges);
+        let mut reader = ContentReader::new(Arc::clone(store), mailbox, ContentTicket::of(batch), ranges);
         let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
         let buffered = match found.first() {
             Some(Piece::Content(_)) => {

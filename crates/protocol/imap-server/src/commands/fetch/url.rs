@@ -43,7 +43,7 @@ pub(in crate::commands) async fn send_url(
         } else {
             known
         };
-        Some(structure(fetched, url, authorized, (known, summary)).await?)
+        Some(structure(fetched, url, authorized, known, summary).await?)
     } else {
         None
     };
@@ -59,8 +59,16 @@ pub(in crate::commands) async fn send_url(
     }
     if sends_content {
         let header = summary.header().unwrap_or_default();
-        let writer = (&mut writer, fetched.content);
-        send(connection, writer, &mut reader, (section, piece, header)).await?;
+        send(
+            connection,
+            &mut writer,
+            fetched.content,
+            &mut reader,
+            section,
+            piece,
+            header,
+        )
+        .await?;
     }
     writer.end(connection.out());
     Ok(())
@@ -100,7 +108,8 @@ fn reader(authorized: &AuthorizedMessage, pieces: &[Piece]) -> ContentReader {
     let ranges = pieces::ranges(message.record.uid, pieces).collect();
     ContentReader::new(
         Arc::clone(&authorized.store),
-        (authorized.linked.mailbox, ticket),
+        authorized.linked.mailbox,
+        ticket,
         ranges,
     )
     .authorized_by(authorized.url.clone())
@@ -112,7 +121,8 @@ async fn structure(
     fetched: &FetchedUrl,
     url: &MessageUrl,
     authorized: &AuthorizedMessage,
-    (known, summary): (SummaryRef<'_>, SummaryRef<'_>),
+    known: SummaryRef<'_>,
+    summary: SummaryRef<'_>,
 ) -> Result<Vec<u8>, StoreError> {
     let part = &url.section.part;
     let path: Vec<u32> = part.iter().map(|number| number.get()).collect();
@@ -135,9 +145,12 @@ async fn structure(
 
 async fn send(
     connection: &mut Connection,
-    (writer, form): (&mut UrlFetchWriter, Option<UrlContent>),
+    writer: &mut UrlFetchWriter,
+    form: Option<UrlContent>,
     reader: &mut ContentReader,
-    (section, piece, header): (&SectionItem, &Piece, &[u8]),
+    section: &SectionItem,
+    piece: &Piece,
+    header: &[u8],
 ) -> Result<(), Failure> {
     let value = match piece {
         Piece::Content(span) => {

@@ -35,7 +35,7 @@ pub(super) async fn states(
             };
             let enabled = connection.session.enabled;
             let out = connection.out();
-            let mut writer = report::begin_fetch((number, state.uid), enabled, out);
+            let mut writer = report::begin_fetch(number, state.uid, enabled, out);
             if job.plan.uid {
                 writer.uid(out, convert::wire_uid(state.uid));
             }
@@ -60,7 +60,7 @@ async fn bare(connection: &mut Connection, job: &FetchJob, uids: &UidSet) -> Res
         };
         let enabled = connection.session.enabled;
         let out = connection.out();
-        let mut writer = report::begin_fetch((number, uid), enabled, out);
+        let mut writer = report::begin_fetch(number, uid, enabled, out);
         if job.plan.uid {
             writer.uid(out, convert::wire_uid(uid));
         }
@@ -144,7 +144,8 @@ pub(super) fn head(
 pub(super) fn summary(
     writer: &mut FetchWriter,
     plan: &Plan,
-    (record, summary): (&MessageRecord, Option<SummaryRef<'_>>),
+    record: &MessageRecord,
+    summary: Option<SummaryRef<'_>>,
     out: &mut Vec<u8>,
 ) {
     if let Some(summary) = summary {

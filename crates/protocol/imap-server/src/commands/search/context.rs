@@ -103,7 +103,7 @@ pub(in crate::commands) async fn update(connection: &mut Connection) -> Result<(
         } = change;
         selected
             .contexts
-            .change(index, (&removed, &added, sorted), &sequence, &mut responses);
+            .change(index, &removed, &added, sorted, &sequence, &mut responses);
         connection.out().append(&mut responses);
         index += 1;
     }

@@ -12,7 +12,7 @@ fn rights() {
         r#"* ACL INBOX/Drafts Fred rwipslxetad Chris lrswi -Fred """#,
     );
     check(
-        |out| list_rights(out, "~/Mail/saved", ("smith", "la"), &["r", "swicdkxte"], names),
+        |out| list_rights(out, "~/Mail/saved", "smith", "la", &["r", "swicdkxte"], names),
         "* LISTRIGHTS ~/Mail/saved smith la r swicdkxte",
     );
     check(

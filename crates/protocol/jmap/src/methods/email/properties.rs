@@ -219,7 +219,7 @@ impl Wanted {
         for property in &self.of_email {
             let value = match (&message.summary, property.name.as_str()) {
                 (Some((_, root)), name) if PARTS.contains(&name) => {
-                    self.parts(message, (root, name), memory)?
+                    self.parts(message, root, name, memory)?
                 }
                 (Some((_, root)), "bodyValues") => self.body_values(message, root, memory)?,
                 _ => {
@@ -236,7 +236,8 @@ impl Wanted {
     fn parts(
         &self,
         message: &Described<'_>,
-        (root, name): (&BodyPart, &str),
+        root: &BodyPart,
+        name: &str,
         memory: &mut Reservation,
     ) -> Result<Value, MethodError> {
         let list = match name {

@@ -38,7 +38,7 @@ const NO_MAILBOX: MailboxId = MailboxId(0);
 pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let collapses_threads = take(&mut arguments, "collapseThreads")?;
     let request: Query = call.parse(arguments)?;
-    let query = parse_query(call, (&request.filter, &request.sort), collapses_threads)?;
+    let query = parse_query(call, &request.filter, &request.sort, collapses_threads)?;
     let missing = || MethodError::bare("anchorNotFound");
     let anchor = request
         .anchor
@@ -57,7 +57,7 @@ pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Argume
     let page = run(call, &query, window).await?;
     let position = page.position.ok_or_else(missing)?;
     let found = page.ids.into_iter().map(ids::email).collect();
-    let mut response = request.respond(&ids::state(page.state), (position, page.total), found);
+    let mut response = request.respond(&ids::state(page.state), position, page.total, found);
     response["collapseThreads"] = collapses_threads.into();
     kept(call, response)
 }
@@ -65,7 +65,7 @@ pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Argume
 pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let collapses_threads = take(&mut arguments, "collapseThreads")?;
     let request: QueryChanges = call.parse(arguments)?;
-    let query = &parse_query(call, (&request.filter, &request.sort), collapses_threads)?;
+    let query = &parse_query(call, &request.filter, &request.sort, collapses_threads)?;
     let since = ids::parse_state(&request.since_query_state).ok_or(CANNOT_CALCULATE)?;
     let emails = &call.user.service.parts.emails;
     let changes = call.user.call("query_changes", |caller| async move {
@@ -78,7 +78,7 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments
         .into_iter()
         .map(|(index, id)| (index, ids::email(id)))
         .collect();
-    let mut response = request.respond((&ids::state(changes.state), changes.total), removed, added)?;
+    let mut response = request.respond(&ids::state(changes.state), changes.total, removed, added)?;
     response["collapseThreads"] = collapses_threads.into();
     kept(call, response)
 }
@@ -92,7 +92,7 @@ pub(in crate::methods) async fn all(
         limit: Some(OBJECTS_MAX as u64 + 1),
         ..Window::default()
     };
-    let query = parse_query(call, (&Value::Null, &[]), collapses_threads)?;
+    let query = parse_query(call, &Value::Null, &[], collapses_threads)?;
     let found = run(call, &query, window).await?;
     check_count(found.ids.len()).map(|()| (found.ids, found.state))
 }
@@ -109,7 +109,8 @@ async fn run(call: &mut Call<'_>, query: &EmailQuery, window: Window) -> Result<
 
 fn parse_query(
     call: &Call<'_>,
-    (filter, sort): (&Value, &[standard::Comparator]),
+    filter: &Value,
+    sort: &[standard::Comparator],
     collapses_threads: bool,
 ) -> Result<EmailQuery, MethodError> {
     check_sort(sort, &SORTS)?;

@@ -412,7 +412,7 @@ impl Editor<'_, '_> {
                 let order = (wanted.sort_order > 0).then(|| wanted.sort_order.to_string());
                 return self
                     .call
-                    .annotate(Some(name), (SORT_ORDER_ENTRY, order), guard)
+                    .annotate(Some(name), SORT_ORDER_ENTRY, order, guard)
                     .await;
             }
             "isSubscribed" if wanted.is_subscribed != current.is_subscribed => {

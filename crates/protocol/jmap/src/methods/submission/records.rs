@@ -122,7 +122,7 @@ pub(super) fn created(label: &SubmissionLabel) -> Value {
     })
 }
 
-fn object((label, record): (&SubmissionLabel, &SubmissionRecord)) -> Value {
+fn object(label: &SubmissionLabel, record: &SubmissionRecord) -> Value {
     let mut object = created(label);
     let parameters = label.hold_until.map(|_| json!({ "HOLDUNTIL": object["sendAt"] }));
     let recipients: Vec<_> = record
@@ -166,7 +166,9 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, arguments: Arguments) -
         call,
         &state_of(&list),
         &PROPERTIES,
-        visible(&list).map(object).collect(),
+        visible(&list)
+            .map(|(label, record)| object(label, record))
+            .collect(),
     )
 }
 
@@ -303,14 +305,14 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, arguments: Ar
     let total = ids.len() as u64;
     let changed: BTreeSet<_> = created.iter().chain(&updated).collect();
     let added = (0..).zip(ids).filter(|(_, id)| changed.contains(id)).collect();
-    request.respond((&state_of(&list), total), [updated, destroyed].concat(), added)
+    request.respond(&state_of(&list), total, [updated, destroyed].concat(), added)
 }
 
 /// Cancels a submission, which is the only possible update. Returns the ID of its Email.
 pub(super) async fn update(call: &mut Call<'_>, id: &str, patch: &Object) -> Result<String, Failure> {
     let list = read(call, Some(&[id.to_owned()])).await?;
     let (label, record) = visible(&list).next().ok_or_else(SetError::not_found)?;
-    match patched(object((label, record)), patch, &["undoStatus"])?["undoStatus"].as_str() {
+    match patched(object(label, record), patch, &["undoStatus"])?["undoStatus"].as_str() {
         Some(status) if status == undo_status(record) => {}
         Some("canceled") => change(call, Kind::Cancel(label.id.clone())).await?,
         _ => return Err(SetError::property("undoStatus", "it can only become `canceled`").into()),

@@ -28,13 +28,12 @@ impl CatchUp<'_> {
             credentials: Some(saved.account.credentials.clone()),
             is_temporary: saved.account.marks.has(AccountMarks::TEMPORARY_PASSWORD),
         });
-        let entry = (u64::MAX, self.restorer.began);
         let present = read::safeguards(&target.rows)?;
         if read::safeguards(&saved.state.rows)?.secured <= present.secured {
             target.is_secured_again = self.is_marked(target, Mark::Secured(present.secured_version))?;
         } else {
             if self.is_dry_run() {
-                apply_locally(&mut target.rows, entry, secure.clone())?;
+                apply_locally(&mut target.rows, u64::MAX, self.restorer.began, secure.clone())?;
             } else {
                 self.restorer
                     .change(target, Command::Account(secure.clone()))
@@ -62,7 +61,7 @@ impl CatchUp<'_> {
         let Some(mut ancestor) = sides.ancestor.filter(|_| target.is_secured_again).cloned() else {
             return Ok(None);
         };
-        apply_locally(&mut ancestor, entry, secure)?;
+        apply_locally(&mut ancestor, u64::MAX, self.restorer.began, secure)?;
         debug_assert_eq!(tables::account(&ancestor)?.id, saved.id);
         Ok(Some(ancestor))
     }

@@ -74,7 +74,7 @@ impl AccountWriter {
         let candidates = context.candidates().await?;
         let copies = returning
             .departed
-            .among((&context.account, self.id), candidates, messages)
+            .among(&context.account, self.id, candidates, messages)
             .await?;
         if context.is_supplement {
             messages.retain(|message| message.uid.is_none_or(|uid| !copies.contains(uid)));

@@ -100,7 +100,7 @@ fn programs_agree_with_their_individual_conditions() {
         } else {
             Comparator::AsciiCasemap
         };
-        let mut matcher = Matcher::new((&key, comparator), &[]);
+        let mut matcher = Matcher::new(&key, comparator, &[]);
         let lookup = indexes.lookup(GROUP, ACCOUNT, matcher.queries());
         matcher.set_index_response(lookup.expect("the query succeeds"));
         for (state, record) in &rows {
@@ -108,7 +108,7 @@ fn programs_agree_with_their_individual_conditions() {
                 let mut candidate = Candidate::new(*state, *record, messages);
                 matcher.matches(&mut candidate).expect("the query succeeds")
             };
-            let ask = |key: &SearchKey| answer(&Matcher::new((key, comparator), &[]));
+            let ask = |key: &SearchKey| answer(&Matcher::new(key, comparator, &[]));
             let expected = holds(&key, &ask);
             let case = format!("{key:?} by {comparator:?} in {}", state.uid.get());
             assert_eq!(answer(&matcher), expected, "{case}");
