@@ -39,7 +39,7 @@ pub struct Options {
 }
 
 /// The sorted results of a round.
-struct Round {
+struct Appends {
     appends: Vec<Duration>,
     bytes: usize,
 }
@@ -105,7 +105,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         "about 1",
     );
 
-    let show = |state: &str, round: &Round| show_round(&cluster, state, round, &report);
+    let show = |state: &str, round: &Appends| show_round(&cluster, state, round, &report);
     show("working link", &working);
     show("working link, again", &append(&cluster, time, pause));
     cluster.network().partition(&MAIN, &SECOND);
@@ -170,7 +170,7 @@ fn take_over(accounts: usize) -> [Duration; 2] {
     })
 }
 
-fn show_round(cluster: &Cluster, state: &str, round: &Round, report: &dyn Fn(&str, String, &'static str)) {
+fn show_round(cluster: &Cluster, state: &str, round: &Appends, report: &dyn Fn(&str, String, &'static str)) {
     let primary = &cluster.nodes[..3];
     let p99 = percentile(&round.appends, 99).as_secs_f64() * 1e3;
     report(&format!("{state}: APPEND, p99"), format!("{p99:.1} ms"), "");
@@ -189,7 +189,7 @@ fn show_round(cluster: &Cluster, state: &str, round: &Round, report: &dyn Fn(&st
 }
 
 /// Appends distinct messages for some time. Each client starts one in every `interval`, or as soon as it can.
-fn append(cluster: &Cluster, time: Duration, interval: Duration) -> Round {
+fn append(cluster: &Cluster, time: Duration, interval: Duration) -> Appends {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let (access, began) = (cluster.access(), Instant::now());
     let bodies = &MESSAGE_BYTES.map(|bytes| mail::incompressible_message("Sites", bytes));
@@ -221,7 +221,7 @@ fn append(cluster: &Cluster, time: Duration, interval: Duration) -> Round {
     });
     let mut appends = Vec::from_iter(all.iter().map(|(took, _)| *took));
     appends.sort_unstable();
-    Round {
+    Appends {
         appends,
         bytes: all.iter().map(|(_, bytes)| bytes).sum(),
     }

@@ -228,7 +228,7 @@ pub(crate) async fn check_available(
         "domains need `facteur cluster finalize-upgrade`",
     );
     let newer = (
-        FeatureLevel::BORDERS,
+        FeatureLevel::CUSTOMER_BORDERS,
         "this command needs `facteur cluster finalize-upgrade`",
     );
     let (level, refusal) = match command {
@@ -236,7 +236,7 @@ pub(crate) async fn check_available(
             DomainCommand::Add { settings, .. } | DomainCommand::Set { settings, .. }
                 if settings.sets_hosting() =>
             {
-                (FeatureLevel::IDENTITIES, newer.1)
+                (FeatureLevel::UNHOSTED_DOMAINS, newer.1)
             }
             _ => domains,
         },

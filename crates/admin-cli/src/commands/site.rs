@@ -95,7 +95,7 @@ pub(crate) async fn run(
         }
         SiteCommand::Remove { site, .. } => (SiteChange::Remove(site.name.clone()), false),
     };
-    if snapshot.topology.feature_level < FeatureLevel::IDENTITIES {
+    if snapshot.topology.feature_level < FeatureLevel::SECOND_SITE {
         return Err(CliError::InvalidState(
             "a second site needs `facteur cluster finalize-upgrade`",
         ));

@@ -18,7 +18,7 @@ use crate::token::{
 /// Validity of a pass: as long as a login may take to find the next node.
 const PASS_LIFETIME: Duration = Duration::from_secs(60);
 
-/// First byte of a pass; see `ticket.rs`.
+/// First byte of a pass; see `permit.rs`.
 const KIND: u8 = 0xc2;
 /// Bits of a pass's flags.
 const IS_ENTITLED: u8 = 1;
@@ -125,8 +125,8 @@ mod tests {
     use mailstore::AccountId;
 
     use super::*;
+    use crate::read_permit::ReadPermitClaims;
     use crate::secret::Secret;
-    use crate::ticket::ContentClaims;
     use crate::token::KeyId;
 
     const NOW: Timestamp = Timestamp(1_700_000_000_000);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn tampered_passes_and_tickets_are_rejected() {
+    fn tampered_passes_and_permits_are_rejected() {
         let (signer, ring, claims) = parts();
         let pass = signer.mint_pass(&claims);
         for position in 0..pass.len() {
@@ -181,9 +181,14 @@ mod tests {
             assert!(ring.verify_pass(&tampered, "proxy-1", NOW).is_err());
             assert!(ring.verify_pass(&pass[..position], "proxy-1", NOW).is_err());
         }
-        let ticket = signer.mint_ticket(&ContentClaims::new(AccountId([1; 16]), "proxy-1", [7; 32], NOW));
+        let permit = signer.mint_read_permit(&ReadPermitClaims::new(
+            AccountId([1; 16]),
+            "proxy-1",
+            [7; 32],
+            NOW,
+        ));
         assert_eq!(
-            ring.verify_pass(&ticket, "proxy-1", NOW),
+            ring.verify_pass(&permit, "proxy-1", NOW),
             Err(TokenError::Malformed)
         );
     }

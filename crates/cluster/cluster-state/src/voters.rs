@@ -40,7 +40,7 @@ impl ClusterState {
     pub fn voter(&self, group: GroupId, replica: ReplicaId, node: NodeId) -> Voter {
         // Earlier versions count missing bodies only on new replicas, and group 0 has none.
         let level = self.topology.nodes.get(&node).map(|node| node.feature_level_max);
-        let counts_bodies = level >= Some(FeatureLevel::SAFEGUARDS) && group != GroupId(0);
+        let counts_bodies = level >= Some(FeatureLevel::BODY_COUNTS) && group != GroupId(0);
         match self.replica(node, replica).map(|report| report.missing_blobs) {
             Some(Some(0)) => Voter::Complete,
             Some(Some(missing)) => Voter::LacksBodies(missing),

@@ -28,7 +28,7 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
         .iter()
         .filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
     let complete: Vec<_> = complete.map(|(_, node)| node.name.as_str()).collect();
-    if complete.is_empty() || topology.feature_level < FeatureLevel::REMEDIES {
+    if complete.is_empty() || topology.feature_level < FeatureLevel::BACKUP_FORKS {
         let command = format!("facteur restore --all --from {}", topology.cluster);
         let advice = format!(
             "keep the data directories, bootstrap a new cluster with the same backup, and run `{command}`. Then add the mail that only \
@@ -37,7 +37,7 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
         );
         return Fix::new(advice, command);
     }
-    let then = if topology.feature_level >= FeatureLevel::RECOVERY {
+    let then = if topology.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP {
         "It merges any later changes from the backup"
     } else {
         "Then run `facteur backup catch-up`"

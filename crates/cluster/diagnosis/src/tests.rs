@@ -120,7 +120,7 @@ fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
             third(state).replicas[0].missing_blobs = count;
         })
     };
-    let (new, show) = (FeatureLevel::SAFEGUARDS, "facteur group show 1");
+    let (new, show) = (FeatureLevel::DELIVERY_FALLBACKS, "facteur group show 1");
     check(
         &missing(new, Some(10)),
         &[("node-3 lacks 10 message bodies in group 1", show)],
@@ -244,7 +244,7 @@ fn missing_reports_are_problems_except_during_an_upgrade() {
     );
 
     let earlier = after(|state, processes| {
-        set_level(state, FeatureLevel::SAFEGUARDS);
+        set_level(state, FeatureLevel::DELIVERY_FALLBACKS);
         processes.clear();
     });
     assert_eq!(earlier.verdict(), "All is well, as far as it could be checked.");

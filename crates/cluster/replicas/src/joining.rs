@@ -332,7 +332,7 @@ impl<'a> JoiningNode<'a> {
 
     /// Waits while the cluster would overlook the node's site, and give it voters.
     async fn await_support_for(&self, announcement: &Announcement) {
-        let is_too_old = |known: Arc<Topology>| known.feature_level < FeatureLevel::IDENTITIES;
+        let is_too_old = |known: Arc<Topology>| known.feature_level < FeatureLevel::TAKEOVERS;
         let mut is_logged = false;
         while announcement.site.is_some() && self.access.known().get().is_some_and(is_too_old) {
             let reason = "cannot join: `cluster.site` needs `facteur cluster finalize-upgrade`";

@@ -159,7 +159,7 @@ impl StoredContent {
 
     /// Lets the store pack chunks as well as the feature level allows, and returns how it does.
     fn packing(&self) -> Packing {
-        if self.inner.formats.level() >= FeatureLevel::BORDERS {
+        if self.inner.formats.level() >= FeatureLevel::PACKED_CHUNKS {
             self.inner.store.decode_base64();
         }
         self.inner.store.packing()

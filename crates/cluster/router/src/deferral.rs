@@ -71,7 +71,7 @@ impl Deferral {
             Awaited::nothing()
         };
         // Nothing is known of a predecessor's domains before its restore has begun.
-        let lists_domains = topology.feature_level >= FeatureLevel::RECOVERY
+        let lists_domains = topology.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP
             && (state.forks.is_empty() || state.job.is_enabled())
             && (state.predecessor.is_none() || !state.restores.is_empty());
         let is_listed =

@@ -1,7 +1,7 @@
 //! Hedged content reads.
 //!
-//! The content behind a ticket is immutable, so any replica can serve it. The nearest replica is asked first; if it is
-//! slow, another is asked too and the first response wins. If no replica serves the ticket, the read falls back to the
+//! The content behind a permit is immutable, so any replica can serve it. The nearest replica is asked first; if it is
+//! slow, another is asked too and the first response wins. If no replica serves the permit, the read falls back to the
 //! leader, which fetches missing blobs, under the normal retry policy.
 
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, try_unfold};
 use futures::{FutureExt, StreamExt};
 use mailstore::ports::BoxStream;
-use mailstore::query::{ContentChunk, ContentTicket};
+use mailstore::query::{ContentChunk, ReadPermit};
 use mailstore::{Rejection, StoreError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -58,8 +58,8 @@ impl HedgeBudget {
 }
 
 /// What the pieces of one read share.
-pub(crate) struct TicketRead {
-    ticket: ContentTicket,
+pub(crate) struct PermittedRead {
+    permit: ReadPermit,
     /// Who served the last piece, and is asked first for the next.
     server: Mutex<Option<Server>>,
     /// Whether the leader has failed to read offloaded mail.
@@ -69,16 +69,16 @@ pub(crate) struct TicketRead {
 #[derive(Clone, PartialEq, Eq)]
 enum Server {
     Replica(Arc<str>),
-    /// The leader, without the ticket, which may have expired.
+    /// The leader, without the permit, which may have expired.
     Leader,
 }
 
-impl TicketRead {
-    pub(crate) fn new(ticket: ContentTicket) -> Self {
+impl PermittedRead {
+    pub(crate) fn new(permit: ReadPermit) -> Self {
         Self {
-            ticket: ContentTicket {
+            permit: ReadPermit {
                 accepts_packed: true,
-                ..ticket
+                ..permit
             },
             server: Mutex::default(),
             reads_bucket: AtomicBool::new(false),
@@ -87,7 +87,7 @@ impl TicketRead {
 }
 
 /// Opens a content stream served by any replica.
-pub(crate) fn hedged_content(origin: Origin, read: Arc<TicketRead>, remaining: RemainingRanges) -> Chunks {
+pub(crate) fn hedged_content(origin: Origin, read: Arc<PermittedRead>, remaining: RemainingRanges) -> Chunks {
     let router = &origin.router;
     router.hedges().add(1);
     let mut untried = router.nearest_last(router.group_at(origin.caller.owner));
@@ -112,7 +112,7 @@ pub(crate) fn hedged_content(origin: Origin, read: Arc<TicketRead>, remaining: R
 
 struct HedgedReader {
     origin: Origin,
-    read: Arc<TicketRead>,
+    read: Arc<PermittedRead>,
     remaining: RemainingRanges,
     /// Replicas not tried yet, nearest last.
     untried: Vec<String>,
@@ -225,14 +225,14 @@ impl HedgedReader {
         };
         name_destination(&name, router.group_at(caller.owner));
         let timed = router.time(&name);
-        let ticket = ContentTicket {
+        let permit = ReadPermit {
             reads_bucket: self.read.reads_bucket.load(Ordering::Relaxed),
-            ..self.read.ticket.clone()
+            ..self.read.permit.clone()
         };
         let RemainingRanges { first: base, ranges } = self.remaining.clone();
         let asking = async move {
             let _timed = timed;
-            let stream = node.content_by_ticket(&caller, mailbox, ticket, ranges).await?;
+            let stream = node.content_by_permit(&caller, mailbox, permit, ranges).await?;
             let server = Server::Replica(name.into());
             next_chunk(Source { server, stream, base }).await
         };
@@ -259,7 +259,7 @@ impl HedgedReader {
     }
 
     /// Maps the leader's rejection for another user's mailbox. The leader requires the right to read the whole mailbox,
-    /// which a URLAUTH caller lacks: their ticket covers one message.
+    /// which a URLAUTH caller lacks: their permit covers one message.
     fn map_leader_error(&self, error: StoreError) -> StoreError {
         match error {
             StoreError::Rejected(_)

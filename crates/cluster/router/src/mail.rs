@@ -10,16 +10,16 @@ use mailstore::ports::{Caller, StorageNode};
 use mailstore::query::MessageParts;
 
 use crate::group_gate::Subscription;
-use crate::hedge::TicketRead;
+use crate::hedge::PermittedRead;
 use crate::pieces::{ContentPieces, MessagePieces, Origin};
 use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
 impl Router {
-    /// Drops the request for a ticket if the group has a single replica, where it is useless.
+    /// Drops the request for a permit if the group has a single replica, where it is useless.
     fn useful_parts(&self, caller: &Caller, parts: MessageParts) -> MessageParts {
-        let ticket = parts.ticket && self.candidates(self.group_at(caller.owner)).len() > 1;
-        MessageParts { ticket, ..parts }
+        let permit = parts.permit && self.candidates(self.group_at(caller.owner)).len() > 1;
+        MessageParts { permit, ..parts }
     }
 
     /// A query that reads messages gets the lane and the deadline of IMAP's SEARCH. A plain listing must not wait behind one.
@@ -118,16 +118,16 @@ mailstore::mail_calls!(
             self.read_ahead().read(request).await
         }
 
-        async fn content_by_ticket(
+        async fn content_by_permit(
             &self,
             caller: &Caller,
             mailbox: MailboxId,
-            ticket: ContentTicket,
+            permit: ReadPermit,
             ranges: Vec<ContentRange>,
         ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
             let request = ContentPieces::new(
                 self.origin(caller, mailbox),
-                Some(TicketRead::new(ticket)),
+                Some(PermittedRead::new(permit)),
                 ranges,
             );
             self.read_ahead().read(request).await

@@ -61,7 +61,7 @@ impl Router {
         // Older nodes do not make room by themselves.
         let is_offloading = known.is_some_and(|known| {
             let claim = &known.bucket_claim;
-            known.feature_level >= FeatureLevel::IDENTITIES
+            known.feature_level >= FeatureLevel::PACK_REWRITES
                 && claim.found.is_some()
                 && claim.phase == OffloadPhase::Offloading
         });
@@ -121,7 +121,7 @@ impl Job {
             OffloadTask::Recall | OffloadTask::Resume | OffloadTask::TakeOver
         );
         let known = self.known_to_nodes(Epoch(1), needs_all).await?;
-        if known.feature_level < FeatureLevel::BORDERS {
+        if known.feature_level < FeatureLevel::OFFLOADING {
             return Err(StoreError::unavailable(
                 "offloading needs `facteur cluster finalize-upgrade`",
             ));

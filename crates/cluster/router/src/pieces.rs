@@ -9,7 +9,7 @@ use mailstore::ports::Caller;
 use mailstore::query::{ContentChunk, ContentRange, FetchedMessage, MessageParts};
 use mailstore::{Rejection, StoreError, UidSet};
 
-use crate::hedge::{TicketRead, hedged_content};
+use crate::hedge::{PermittedRead, hedged_content};
 use crate::lanes::Work;
 use crate::read_ahead::{Items, PIECE_BYTES_MIN, Pieces};
 use crate::resume::{RemainingRanges, resumed_content, resumed_messages, uids_after};
@@ -150,18 +150,18 @@ fn first_uids(uids: &UidSet, mut count: u64) -> UidSet {
 #[derive(Clone)]
 pub(crate) struct ContentPieces {
     origin: Origin,
-    /// Without a ticket, only the leader serves the content.
-    ticket: Option<Arc<TicketRead>>,
+    /// Without a permit, only the leader serves the content.
+    permit: Option<Arc<PermittedRead>>,
     remaining: RemainingRanges,
     /// Whether a part of the first range has arrived.
     is_within_range: bool,
 }
 
 impl ContentPieces {
-    pub(crate) fn new(origin: Origin, ticket: Option<TicketRead>, ranges: Vec<ContentRange>) -> Self {
+    pub(crate) fn new(origin: Origin, permit: Option<PermittedRead>, ranges: Vec<ContentRange>) -> Self {
         Self {
             origin,
-            ticket: ticket.map(Arc::new),
+            permit: permit.map(Arc::new),
             remaining: RemainingRanges { first: 0, ranges },
             is_within_range: false,
         }
@@ -186,10 +186,10 @@ impl Pieces for ContentPieces {
             cut,
         };
         let origin = self.origin.clone();
-        let ticket = self.ticket.clone();
+        let permit = self.permit.clone();
         let open = Box::pin(async move {
-            let chunks = match ticket {
-                Some(ticket) => hedged_content(origin, ticket, piece),
+            let chunks = match permit {
+                Some(permit) => hedged_content(origin, permit, piece),
                 None => resumed_content(origin, piece).await?,
             };
             Ok(chunks

@@ -97,8 +97,8 @@ pub enum Vanished {
 pub struct MessageParts {
     /// The summary derived from the content, in the encoding of the `mail-message` crate.
     pub summary: bool,
-    /// A ticket with which any replica serves the content.
-    pub ticket: bool,
+    /// A permit with which any replica serves the content.
+    pub permit: bool,
     /// The POP3 unique-id of imported messages.
     pub uidl: bool,
 }
@@ -110,28 +110,28 @@ pub struct FetchedMessage {
     pub record: MessageRecord,
     /// The summary, if requested. Also `None` if no replica can read the content.
     pub summary: Option<Bytes>,
-    /// If requested, on the last message of a batch: the ticket that the leader signed for the batch.
-    pub ticket: Option<Bytes>,
+    /// If requested, on the last message of a batch: the permit that the leader signed for the batch.
+    pub permit: Option<Bytes>,
     /// If requested: the message's POP3 unique-id at the server that it was imported from.
     pub uidl: Option<Uidl>,
 }
 
 /// Authorises reading message content from any replica, for one minute.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ContentTicket {
+pub struct ReadPermit {
     /// The data signed by the leader: account, audience, time, and a digest of the messages.
     pub signed: Bytes,
-    /// The messages that the ticket covers, in batch order.
-    pub messages: Vec<TicketMessage>,
+    /// The messages that the permit covers, in batch order.
+    pub messages: Vec<PermittedMessage>,
     /// Whether the reader unpacks chunks. The router sets it; see [`ContentChunk::unpacked_size`].
     pub accepts_packed: bool,
     /// Whether a follower reads offloaded mail too. The router sets it once the leader has failed to.
     pub reads_bucket: bool,
 }
 
-/// One message that a ticket covers.
+/// One message that a permit covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TicketMessage {
+pub struct PermittedMessage {
     /// The UID.
     pub uid: Uid,
     /// The id of the content.
@@ -140,14 +140,14 @@ pub struct TicketMessage {
     pub size: u32,
 }
 
-impl ContentTicket {
-    /// Returns the ticket that came with a batch of messages, if one did.
+impl ReadPermit {
+    /// Returns the permit that came with a batch of messages, if one did.
     #[must_use]
     pub fn of(batch: &[FetchedMessage]) -> Option<Self> {
-        let signed = batch.last()?.ticket.clone()?;
+        let signed = batch.last()?.permit.clone()?;
         let messages = batch
             .iter()
-            .map(|message| TicketMessage::of(&message.record))
+            .map(|message| PermittedMessage::of(&message.record))
             .collect();
         Some(Self {
             signed,
@@ -158,8 +158,8 @@ impl ContentTicket {
     }
 }
 
-impl TicketMessage {
-    /// Extracts the ticket's fields from a message record.
+impl PermittedMessage {
+    /// Extracts the permit's fields from a message record.
     #[must_use]
     pub fn of(record: &MessageRecord) -> Self {
         Self {

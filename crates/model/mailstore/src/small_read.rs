@@ -30,7 +30,7 @@ pub struct SmallRead {
 pub struct WantedMessages {
     /// Their UIDs. None is read if there are more than [`MESSAGES_MAX`].
     pub uids: UidSet,
-    /// What to return with their records. There are no UIDLs, and a ticket only if content is left out.
+    /// What to return with their records. There are no UIDLs, and a permit only if content is left out.
     pub parts: MessageParts,
     /// The offset of the content to return of each.
     pub offset: u32,

@@ -98,6 +98,6 @@ pub enum UrlAuthAudience {
 pub struct UrlAuthMessage {
     /// The mailbox.
     pub mailbox: MailboxId,
-    /// The message with its summary and a ticket for its content.
+    /// The message with its summary and a permit for its content.
     pub message: FetchedMessage,
 }

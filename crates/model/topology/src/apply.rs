@@ -4,9 +4,8 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 
 use crate::command::{Announcement, Command, CommandApplied, Rejection};
-use crate::model::{
-    Change, ChangeReason, Epoch, FeatureLevel, MembershipStatus, Node, NodeState, Topology, VOTERS_MAX,
-};
+use crate::feature_level::FeatureLevel;
+use crate::model::{Change, ChangeReason, Epoch, MembershipStatus, Node, NodeState, Topology, VOTERS_MAX};
 use crate::sites::Sites;
 
 /// Applies a command to the topology, which is `None` before bootstrap. The result is deterministic across replicas.
@@ -105,7 +104,7 @@ impl Topology {
             Command::CloseSlotMove(moving) => self.close_move(moving)?,
             Command::RaiseFeatureLevel(level) => {
                 // The operator has dealt with earlier takeovers by other means.
-                if self.feature_level < FeatureLevel::REMEDIES && level >= FeatureLevel::REMEDIES {
+                if self.feature_level < FeatureLevel::BACKUP_FORKS && level >= FeatureLevel::BACKUP_FORKS {
                     self.backup.settled = self.takeover;
                 }
                 self.raise(level)?;

@@ -29,14 +29,14 @@ pub struct BackupState {
     /// What the forks and restores have yet to bring back. It is meaningless without any.
     pub awaited: Awaited,
     /// Set while this new cluster may replace a lost one, whose accounts nobody has restored yet.
-    pub predecessor: Option<Predecessor>,
+    pub predecessor: Option<PredecessorCluster>,
     /// Restored mail that was queued up to this time is held until a claim, because its source still ran.
     pub restored_mail_until: Option<Timestamp>,
 }
 
 /// The cluster that a new one may replace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Predecessor {
+pub enum PredecessorCluster {
     /// The backup destination has yet to be read.
     Unknown,
     /// The other cluster that has last saved there.
@@ -180,8 +180,8 @@ impl BackupState {
                 self.settled = current;
                 self.restored_mail_until = None;
             }
-            BackupStep::FindPredecessor(cluster) if self.predecessor == Some(Predecessor::Unknown) => {
-                self.predecessor = Some(Predecessor::Found(cluster));
+            BackupStep::FindPredecessor(cluster) if self.predecessor == Some(PredecessorCluster::Unknown) => {
+                self.predecessor = Some(PredecessorCluster::Found(cluster));
             }
             BackupStep::ForgetPredecessor => self.predecessor = None,
             BackupStep::HoldRestoredMail(until) => {
@@ -224,12 +224,15 @@ mod tests {
     #[test]
     fn a_late_finding_does_not_bring_a_predecessor_back() {
         let mut state = BackupState {
-            predecessor: Some(Predecessor::Unknown),
+            predecessor: Some(PredecessorCluster::Unknown),
             ..BackupState::default()
         };
         let found = BackupStep::FindPredecessor(ClusterId([1; 16]));
         state.step(found.clone(), Takeover(0));
-        assert_eq!(state.predecessor, Some(Predecessor::Found(ClusterId([1; 16]))));
+        assert_eq!(
+            state.predecessor,
+            Some(PredecessorCluster::Found(ClusterId([1; 16])))
+        );
         state.step(BackupStep::ForgetPredecessor, Takeover(0));
         state.step(found, Takeover(0));
         assert!(!state.may_lack_accounts());

@@ -20,9 +20,8 @@ use prost::Message as _;
 
 use crate::api_tokens::{AdminRole, ApiTokenHash};
 use crate::command::{Announcement, Command, CommandApplied, Rejection};
-use crate::model::{
-    Change, ChangeReason, ClusterId, DiskId, Epoch, FeatureLevel, Group, Node, NodeState, Topology,
-};
+use crate::feature_level::FeatureLevel;
+use crate::model::{Change, ChangeReason, ClusterId, DiskId, Epoch, Group, Node, NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 use crate::slots::{SlotMap, SlotRange};
 

@@ -9,8 +9,9 @@ use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::catch_up::{Awaited, CatchUpStep};
+use crate::feature_level::FeatureLevel;
 use crate::layout::LayoutStep;
-use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
+use crate::model::{ChangeReason, DiskId, Epoch, NodeState, Topology};
 use crate::reconciliation::ReconciliationStep;
 use crate::sites::SiteChange;
 use crate::standbys::StandbyChange;
@@ -124,34 +125,32 @@ impl Command {
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
-            Self::SetLacksScram(_) => FeatureLevel::POLICIES,
+            Self::SetLacksScram(_) => FeatureLevel::OPTIONAL_SCRAM,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
-            Self::RevokeDomain(_)
-            | Self::MarkDomainsLinked
-            | Self::IssueApiToken(..)
-            | Self::RenewBucketClaim { .. }
-            | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
-            | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
+            Self::RevokeDomain(_) | Self::MarkDomainsLinked => FeatureLevel::CUSTOMER_BORDERS,
+            Self::IssueApiToken(..) => FeatureLevel::ISSUED_TOKENS,
+            Self::RenewBucketClaim { .. }
+            | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel) => {
+                FeatureLevel::OFFLOADING
+            }
+            Self::ReplaceDisk(_) => FeatureLevel::DISK_REPLACEMENT,
             Self::ChangeSites(SiteChange::AddWith(..))
             | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
             | Self::Reconcile(_, ReconciliationStep::Duplicate(..) | ReconciliationStep::LostDomains(_)) => {
                 FeatureLevel::STANDBY_SETS
             }
-            Self::TakeOver(_)
-            | Self::MarkRolledBack
-            | Self::ChangeSites(_)
-            | Self::ChangeStandbys(..)
-            | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
+            Self::TakeOver(_) | Self::MarkRolledBack | Self::Reconcile(..) => FeatureLevel::TAKEOVERS,
+            Self::ChangeSites(_) | Self::ChangeStandbys(..) => FeatureLevel::SECOND_SITE,
             Self::Backup(
                 BackupStep::FindPredecessor(_)
                 | BackupStep::ForgetPredecessor
-                | BackupStep::HoldRestoredMail(_)
-                | BackupStep::CatchUp(CatchUpStep::Narrow(Awaited {
-                    accounts: Some(_), ..
-                })),
-            ) => FeatureLevel::DOUBTS,
-            Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::RECOVERY,
-            Self::Backup(_) => FeatureLevel::REMEDIES,
+                | BackupStep::HoldRestoredMail(_),
+            ) => FeatureLevel::PREDECESSOR_CHECKS,
+            Self::Backup(BackupStep::CatchUp(CatchUpStep::Narrow(Awaited {
+                accounts: Some(_), ..
+            }))) => FeatureLevel::CATCH_UP_BY_ACCOUNT,
+            Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::AUTOMATIC_CATCH_UP,
+            Self::Backup(_) => FeatureLevel::BACKUP_FORKS,
             Self::Layout(LayoutStep::RetireTarget(_)) => FeatureLevel::UNATTENDED_SPLITS,
             Self::Layout(_) => FeatureLevel::PLACEMENT,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
@@ -186,7 +185,7 @@ pub struct Announcement {
     pub address: String,
     /// Its failure domain.
     pub zone: String,
-    /// Its data centre, if it names one. Ignored below [`FeatureLevel::IDENTITIES`].
+    /// Its data centre, if it names one. Ignored below [`FeatureLevel::SECOND_SITE`].
     pub site: Option<String>,
     /// The id of its data directory.
     pub disk: DiskId,

@@ -7,7 +7,8 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::SlotSet;
 
 use crate::command::Rejection;
-use crate::model::{FeatureLevel, Topology};
+use crate::feature_level::FeatureLevel;
+use crate::model::Topology;
 use crate::split_setbacks::Setback;
 use crate::splits::{NewSplit, Split};
 

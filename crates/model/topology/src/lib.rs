@@ -14,6 +14,7 @@ mod bucket_claim;
 mod catch_up;
 pub mod codec;
 mod command;
+mod feature_level;
 mod hold;
 mod layout;
 mod leader_plan;
@@ -41,17 +42,18 @@ mod testing;
 
 pub use api_tokens::{API_TOKENS_MAX, AdminRole, ApiToken, ApiTokenHash};
 pub use apply::apply;
-pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, Predecessor};
+pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, PredecessorCluster};
 pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use catch_up::{Awaited, CatchUpJob, CatchUpStep};
 pub use command::{Announcement, Command, CommandApplied, Rejection};
+pub use feature_level::FeatureLevel;
 pub use hold::Hold;
 pub use layout::{LayoutState, LayoutStep};
 pub use leader_plan::{LeaderChange, plan_leaders};
 pub use liveness::NodeLiveness;
 pub use model::{
-    Change, ChangeReason, ClusterId, DiskId, Epoch, FeatureLevel, GROUPS_MAX, Group, MembershipStatus, Node,
-    NodeState, Topology, VOTERS_MAX,
+    Change, ChangeReason, ClusterId, DiskId, Epoch, GROUPS_MAX, Group, MembershipStatus, Node, NodeState,
+    Topology, VOTERS_MAX,
 };
 pub use moves::{MOVES_MAX, MoveOutcome, SlotMove};
 pub use plan::{PlanLimits, PlannedChange, plan, plan_ahead};

@@ -11,6 +11,7 @@ use mailstore::slots::MoveId;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupState;
 use crate::bucket_claim::BucketClaim;
+use crate::feature_level::FeatureLevel;
 use crate::layout::LayoutState;
 use crate::moves::SlotMove;
 use crate::sites::Sites;
@@ -30,70 +31,6 @@ pub struct DiskId(pub [u8; 16]);
 /// The version of the topology. Starts at one and increases with each change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u64);
-
-/// The feature set that all nodes support. A new kind of entry is only written to a log once the level guarantees that
-/// every node can apply it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct FeatureLevel(pub u32);
-
-impl FeatureLevel {
-    /// Adds delivery into several mailboxes by one entry, `%` and `*` in mailbox names, and mailbox annotations.
-    pub const DELIVERIES: Self = Self(3);
-    /// A restarting node sends its previous id; see [`crate::Announcement::returning`].
-    pub const RETURNING_NODES: Self = Self(3);
-    /// Every node supports sorting and the other queries added after the first release.
-    pub const QUERIES: Self = Self(3);
-    /// Adds shared and virtual mailboxes, mailbox count limits, master users and submission servers in session tokens,
-    /// URLAUTH, and IMAP4rev2 message descriptions on every node.
-    ///
-    /// This is not level 3 because builds with that level have bootstrapped clusters, and some of their nodes may still
-    /// be running.
-    pub const SHARING: Self = Self(4);
-    /// A removed storage node is blocked until an operator admits it again.
-    pub const NODE_BLOCKING: Self = Self(5);
-    /// Adds Sieve scripts.
-    pub const SCRIPTS: Self = Self(6);
-    /// Adds the entries and fields that keep imports, deliveries and restores from losing mail.
-    pub const SAFEGUARDS: Self = Self(7);
-    /// Adds the site's policy to entries, pinned UIDLs, source keys and [`Topology::lacks_scram`].
-    pub const POLICIES: Self = Self(8);
-    /// Adds domains, and the limits that keep one account from harming others.
-    pub const TENANTS: Self = Self(9);
-    /// Adds API tokens and self-service logins.
-    pub const REST_API: Self = Self(10);
-    /// Adds the borders between customers: marks on accounts, exclusive creations, and the end of all that names a removed domain.
-    pub const BORDERS: Self = Self(11);
-    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted, takeovers and a second site.
-    pub const IDENTITIES: Self = Self(12);
-    /// Adds atomic edits of Emails, and commands that are guarded by less than the whole account.
-    pub const EMAIL_EDITS: Self = Self(13);
-    /// The same level: catching up from a backup, choosing its writer, and correcting the clock.
-    pub const REMEDIES: Self = Self::EMAIL_EDITS;
-    /// The same level: several standbys of a group, which replace its voters at once in a switchover.
-    pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
-    /// Adds recorded leaders, placement by the used share of each disk, and splits. It is the level of version 0.4.0.
-    pub const PLACEMENT: Self = Self(14);
-    /// Also adds the catch-up as a job, which defers only the mail of what is missing, and threads of restored messages.
-    pub const RECOVERY: Self = Self::PLACEMENT;
-    /// Also adds records of submissions, scheduled mail, the net size of a replaced draft, and topics within threads.
-    pub const SUBMISSIONS: Self = Self::PLACEMENT;
-    /// Also adds changes of a forward, removals that evict or withhold deleted mail, a fuller history, ordered lists of accounts, and
-    /// replicated kicks.
-    pub const CONSOLE: Self = Self::PLACEMENT;
-    /// Adds slot moves that copy only the changed rows, and splits that give up a slot or their new group. It is the level
-    /// of version 0.5.0.
-    pub const UNATTENDED_SPLITS: Self = Self(15);
-    /// Also adds tickets of the console that carry the time of their login and follow the identity source, and restores that end
-    /// all earlier logins.
-    pub const STANDING: Self = Self::UNATTENDED_SPLITS;
-    /// Also adds what a new or restored cluster holds back while it may not be the real one, and catch-ups that wait only for their
-    /// failed accounts.
-    pub const DOUBTS: Self = Self::UNATTENDED_SPLITS;
-    /// JMAP reads and edits the mailboxes that other accounts share.
-    pub const SHARED_EMAILS: Self = Self::UNATTENDED_SPLITS;
-    /// The highest level that this version supports. It is the level of version 0.6.0.
-    pub const NEWEST: Self = Self(16);
-}
 
 /// The nodes, groups and slots of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -130,13 +67,13 @@ pub struct Topology {
     pub founding_level: FeatureLevel,
     /// Whether the accounts from before [`FeatureLevel::TENANTS`] are in the indexes of their domains.
     pub has_domain_index: bool,
-    /// Whether the aliases and removed accounts from before [`FeatureLevel::BORDERS`] have been indexed by domain.
+    /// Whether the aliases and removed accounts from before [`FeatureLevel::CUSTOMER_BORDERS`] have been indexed by domain.
     pub has_domain_links: bool,
     /// The tokens of the REST API. Shared, because the topology is copied for every change.
     pub api_tokens: Arc<BTreeMap<ApiTokenHash, ApiToken>>,
     /// The claim to the bucket of offloaded mail.
     pub bucket_claim: BucketClaim,
-    /// The last recovery, from [`FeatureLevel::IDENTITIES`] on. Processes with a lower number belong to a superseded history.
+    /// The last recovery, from [`FeatureLevel::TAKEOVERS`] on. Processes with a lower number belong to a superseded history.
     pub takeover: Takeover,
     /// Whether a node has found committed history in the backup that a quorum lacks. All nodes then stop, until a recovery.
     pub is_rolled_back: bool,
@@ -304,7 +241,7 @@ impl Topology {
     /// earlier cluster, whose other nodes have lost their disks and bootstrapped this one.
     pub fn awaited_nodes(&self) -> impl Iterator<Item = &Node> {
         // Earlier versions served such a cluster like any other.
-        let applies = self.founding_level >= FeatureLevel::BORDERS && self.nodes.len() > 1;
+        let applies = self.founding_level >= FeatureLevel::DISK_REPLACEMENT && self.nodes.len() > 1;
         self.nodes
             .values()
             .filter(move |node| applies && node.disk.is_none())

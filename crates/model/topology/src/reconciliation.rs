@@ -8,7 +8,8 @@ use mailstore::slots::SlotSet;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
 
-use crate::model::{FeatureLevel, Topology};
+use crate::feature_level::FeatureLevel;
+use crate::model::Topology;
 use crate::takeover::COMMIT_TIME_MAX;
 
 /// The groups that are not yet in step with the others.

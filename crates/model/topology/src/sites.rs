@@ -10,7 +10,8 @@ use mailstore::ids::NodeId;
 use mailstore::time::Timestamp;
 
 use crate::command::Rejection;
-use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology, VOTERS_MAX};
+use crate::feature_level::FeatureLevel;
+use crate::model::{ChangeReason, Group, NodeState, Topology, VOTERS_MAX};
 use crate::reconciliation::Reconciliation;
 
 /// The name of a site whose nodes have no `cluster.site`.
@@ -178,7 +179,7 @@ impl Topology {
     ) -> Result<String, Rejection> {
         let recorded = self.site_of(node).map(str::to_owned);
         // Earlier versions ignore it, and all replicas must compute the same result.
-        let announced = announced.filter(|_| self.feature_level >= FeatureLevel::IDENTITIES);
+        let announced = announced.filter(|_| self.feature_level >= FeatureLevel::SECOND_SITE);
         // Once there have been two sites, a node without a name may be in either.
         let has_had_two = self.sites.standby.is_some() || self.sites.former.is_some();
         let unnamed = if has_had_two {

@@ -6,8 +6,9 @@ use mailstore::slots::SlotSet;
 use mailstore::{GroupId, Slot};
 
 use crate::command::Rejection;
+use crate::feature_level::FeatureLevel;
 use crate::liveness::NodeLiveness;
-use crate::model::{FeatureLevel, NodeState, Topology};
+use crate::model::{NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 use crate::splits::Split;
 

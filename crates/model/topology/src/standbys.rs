@@ -6,7 +6,8 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 
 use crate::command::Rejection;
-use crate::model::{Change, ChangeReason, FeatureLevel, Group, NodeState, Topology};
+use crate::feature_level::FeatureLevel;
+use crate::model::{Change, ChangeReason, Group, NodeState, Topology};
 
 /// A change of a group's standbys. Only a promotion needs a [`Change`], so a stalled link delays no repair of a voter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,7 +10,8 @@ use mailstore::{GroupId, Slot, Takeover};
 
 use crate::backup_state::{BackupStep, Fork};
 use crate::catch_up::CatchUpStep;
-use crate::model::{Epoch, FeatureLevel, Group, NodeState, Topology};
+use crate::feature_level::FeatureLevel;
+use crate::model::{Epoch, Group, NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 use crate::reconciliation::Reconciliation;
 use crate::sites::Sites;
@@ -125,7 +126,7 @@ impl Topology {
     /// Records that the backup may have changes that a takeover loses.
     fn open_forks(&mut self, plan: &TakeoverPlan, number: Takeover) {
         self.backup.take_over();
-        if self.feature_level >= FeatureLevel::REMEDIES {
+        if self.feature_level >= FeatureLevel::BACKUP_FORKS {
             let forks = plan
                 .voters
                 .iter()
@@ -133,7 +134,7 @@ impl Topology {
             self.backup
                 .step(BackupStep::Abandon(number, forks.collect()), number);
         }
-        if self.feature_level >= FeatureLevel::RECOVERY {
+        if self.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP {
             self.backup.step(BackupStep::CatchUp(CatchUpStep::Enable), number);
         }
     }

@@ -138,7 +138,7 @@ impl Shared {
 
     /// Returns whether every node can read the optional fields of a ticket.
     fn dates_tickets(&self) -> Result<bool, Problem> {
-        Ok(self.topology()?.feature_level >= FeatureLevel::STANDING)
+        Ok(self.topology()?.feature_level >= FeatureLevel::LOGIN_CHECKS)
     }
 
     /// A ticket that could get another would never expire.

@@ -163,7 +163,7 @@ async fn create_token(
     if given.is_some_and(|expires| expires <= created) {
         return Err(Problem::invalid("`expires` is in the past"));
     }
-    if shared.topology()?.feature_level < FeatureLevel::BORDERS {
+    if shared.topology()?.feature_level < FeatureLevel::ISSUED_TOKENS {
         return Err(Problem::unavailable(
             "issuing tokens needs `facteur cluster finalize-upgrade`",
         ));

@@ -24,7 +24,7 @@ use listener::{AdmissionPermit, Client as Peer, Limit, Protection};
 use logins::{Mechanisms, Stage};
 use mailstore::name_style::NameStyle;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::capability::{Offer, advertised, is_backend_independent, is_scram, message_limit};
 use crate::completion::{Completion, Failure};
 use crate::options::ProxyOptions;
@@ -51,7 +51,7 @@ pub(crate) struct Connection {
     /// The stream change to apply once the current command completes.
     pub(crate) upgrade: Option<Upgrade>,
     /// The session that UNAUTHENTICATE ended, to be released once the command completes.
-    pub(crate) ended_session: Option<Arc<AccountStore>>,
+    pub(crate) ended_session: Option<Arc<AccountHandle>>,
     /// The passthrough session to start once the login response is sent.
     pub(crate) passthrough: Option<PassthroughSession>,
     /// The connection's state in metrics.
@@ -138,12 +138,12 @@ impl Connection {
     }
 
     /// Returns the store of the selected mailbox's account.
-    pub(crate) fn store(&self) -> Result<Arc<AccountStore>, Failure> {
+    pub(crate) fn store(&self) -> Result<Arc<AccountHandle>, Failure> {
         Ok(Arc::clone(&self.login()?.selected_store))
     }
 
     /// Returns the store of the user's own account.
-    pub(crate) fn own_store(&self) -> Result<Arc<AccountStore>, Failure> {
+    pub(crate) fn own_store(&self) -> Result<Arc<AccountHandle>, Failure> {
         Ok(Arc::clone(&self.login()?.store))
     }
 

@@ -19,7 +19,7 @@ use mailstore::{MailboxId, ModSeq, Rejection, Uid, UidSet, UidValidity};
 use crate::completion::{Completion, Failure};
 use sasl::Mechanism;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 
 /// Converts a mailbox name; the model normalizes more than the wire type does.
 pub(crate) fn mailbox_name(name: &wire::MailboxName, style: &NameStyle) -> Result<MailboxName, Failure> {
@@ -177,7 +177,7 @@ pub(crate) fn wire_special_uses(uses: SpecialUse) -> impl Iterator<Item = wire::
 
 /// Returns the MAILBOXID (RFC 8474 §4), unique among all that a client can see: mailboxes of different accounts can
 /// have the same number.
-pub(crate) fn mailbox_id(store: &AccountStore, mailbox: MailboxId) -> String {
+pub(crate) fn mailbox_id(store: &AccountHandle, mailbox: MailboxId) -> String {
     if store.is_own() {
         mailbox.object_id()
     } else {

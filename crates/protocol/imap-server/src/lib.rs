@@ -11,7 +11,7 @@
 //! Start reading at [`Proxy`], then `commands.rs` for command dispatch, `session/selected.rs` for session state,
 //! and `connection/driver.rs` for the connection lifecycle.
 
-mod account_store;
+mod account_handle;
 mod cache;
 mod capability;
 mod commands;

@@ -19,7 +19,7 @@ use imap_wire::types::{NameEncoding, Tag};
 use listener::AdmissionPermit;
 use mailstore::UidSet;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::connection::notify::NotifyState;
 use crate::language::Language;
 use collation::Collation;
@@ -69,9 +69,9 @@ pub(crate) struct Enabled {
 /// The state after login.
 pub(crate) struct LoggedIn {
     /// The user's own account.
-    pub(crate) store: Arc<AccountStore>,
+    pub(crate) store: Arc<AccountHandle>,
     /// The selected mailbox's account; arbitrary if none is selected.
-    pub(crate) selected_store: Arc<AccountStore>,
+    pub(crate) selected_store: Arc<AccountHandle>,
     /// The prefix under which the user sees that account's mailboxes; `None` for their own account.
     pub(crate) selected_level: Option<Arc<str>>,
     pub(crate) selected: Option<Selected>,

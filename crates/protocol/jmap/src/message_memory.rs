@@ -39,14 +39,14 @@ const UNIT_BYTES: usize = 1024;
 
 /// The memory of a process.
 pub(crate) struct MessageMemory {
-    small: Lane,
-    large: Lane,
-    /// The most that one request gets. If that exceeds its lane, it has the lane to itself.
+    small: MemoryPool,
+    large: MemoryPool,
+    /// The most that one request gets. If that exceeds its pool, it has the pool to itself.
     request_bytes_max: usize,
 }
 
 /// Memory that is handed out in the order of the requests.
-struct Lane {
+struct MemoryPool {
     free: Arc<Semaphore>,
     units: u32,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Grant {
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
-impl Lane {
+impl MemoryPool {
     fn new(bytes: usize) -> Self {
         let units = units(bytes);
         let free = Arc::new(Semaphore::new(units as usize));
@@ -77,8 +77,8 @@ fn units(bytes: usize) -> u32 {
 impl MessageMemory {
     pub(crate) fn new(bytes: usize) -> Self {
         Self {
-            small: Lane::new(bytes / SMALL_SHARES),
-            large: Lane::new(bytes - bytes / SMALL_SHARES),
+            small: MemoryPool::new(bytes / SMALL_SHARES),
+            large: MemoryPool::new(bytes - bytes / SMALL_SHARES),
             request_bytes_max: bytes.saturating_add(bytes / 2),
         }
     }
@@ -229,7 +229,7 @@ mod tests {
         let first = memory
             .wait_for(usize::MAX, &accounts[0])
             .await
-            .expect("the whole lane");
+            .expect("the whole pool");
         let mut second = Box::pin(memory.wait_for(10 << 20, &accounts[1]));
         assert!(second.as_mut().now_or_never().is_none());
         assert!(memory.wait_for(SMALL_BYTES_MAX, &accounts[1]).await.is_some());

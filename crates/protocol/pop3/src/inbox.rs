@@ -13,7 +13,7 @@ use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
 use mailstore::name::MailboxName;
 use mailstore::ports::{BoxStream, Caller, Mail};
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket, MailboxRef, MessageParts};
+use mailstore::query::{ContentChunk, ContentRange, MailboxRef, MessageParts, ReadPermit};
 use mailstore::small_read::{BYTES_MAX, FoundMessages, SmallRead, WantedMessages};
 use mailstore::{MailboxId, ModSeq, Rejection, Reply, StoreError, Uid, UidSet};
 
@@ -80,7 +80,7 @@ impl Inbox {
         Ok(Content {
             inbox: self.clone(),
             mailbox,
-            ticket: ContentTicket::of(&found.batch),
+            permit: ReadPermit::of(&found.batch),
             rest: Some(ContentRange {
                 uid,
                 offset: 0,
@@ -94,7 +94,7 @@ impl Inbox {
     async fn find(&self, mailbox: MailboxId, uid: Uid) -> Result<FoundMessages, StoreError> {
         let mail = &self.mail;
         let parts = MessageParts {
-            ticket: true,
+            permit: true,
             ..MessageParts::default()
         };
         let read = &SmallRead {
@@ -184,8 +184,8 @@ impl Inbox {
 pub(crate) struct Content {
     inbox: Inbox,
     mailbox: MailboxId,
-    /// The leader's ticket, if it issued one, which lets any replica serve the content.
-    ticket: Option<ContentTicket>,
+    /// The leader's permit, if it issued one, which lets any replica serve the content.
+    permit: Option<ReadPermit>,
     /// The range that remains to be read.
     rest: Option<ContentRange>,
     stream: Option<BoxStream<Result<ContentChunk, StoreError>>>,
@@ -201,7 +201,7 @@ impl Content {
                 Some(stream) => stream,
                 None => {
                     self.caller = self.inbox.session.caller();
-                    let opened = open(&self.inbox, self.mailbox, self.ticket.as_ref(), range);
+                    let opened = open(&self.inbox, self.mailbox, self.permit.as_ref(), range);
                     self.stream.insert(opened.await?)
                 }
             };
@@ -226,14 +226,14 @@ impl Content {
 async fn open(
     inbox: &Inbox,
     mailbox: MailboxId,
-    ticket: Option<&ContentTicket>,
+    permit: Option<&ReadPermit>,
     range: ContentRange,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
     let mail = &inbox.mail;
     let opened = inbox.session.call("content", |caller| async move {
-        match ticket {
-            Some(ticket) => {
-                mail.content_by_ticket(&caller, mailbox, ticket.clone(), vec![range])
+        match permit {
+            Some(permit) => {
+                mail.content_by_permit(&caller, mailbox, permit.clone(), vec![range])
                     .await
             }
             None => mail.content(&caller, mailbox, vec![range]).await,

@@ -238,7 +238,7 @@ mod tests {
         Message::from(FetchedMessage {
             record,
             summary: None,
-            ticket: None,
+            permit: None,
             uidl,
         })
     }

@@ -78,7 +78,7 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
         }
     };
     let can_announce =
-        |known: &Topology| known.nodes.len() > 1 && known.feature_level >= FeatureLevel::IDENTITIES;
+        |known: &Topology| known.nodes.len() > 1 && known.feature_level >= FeatureLevel::TAKEOVERS;
     if contradiction == Contradiction::RolledBack
         && access.known().get().is_some_and(|known| can_announce(&known))
     {

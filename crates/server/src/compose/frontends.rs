@@ -349,7 +349,7 @@ impl LoginServices<'_> {
                     Some(level) if level >= FeatureLevel::SHARED_EMAILS => jmap::StorageSupport::Sharing,
                     Some(level) if level >= FeatureLevel::SUBMISSIONS => jmap::StorageSupport::Recording,
                     Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
-                    Some(level) if level >= FeatureLevel::IDENTITIES => jmap::StorageSupport::Stepwise,
+                    Some(level) if level >= FeatureLevel::JMAP => jmap::StorageSupport::Stepwise,
                     Some(_) => jmap::StorageSupport::None,
                     None => jmap::StorageSupport::Unknown,
                 },

@@ -10,7 +10,7 @@ use mailstore::{ClusterId, GroupId, Takeover};
 use rpc::DirectoryClient;
 use settings::Settings;
 use tokio::time::timeout;
-use topology::{Predecessor, Topology, codec};
+use topology::{PredecessorCluster, Topology, codec};
 
 use super::ProcessContext;
 use super::topology_clients::TopologyClients;
@@ -101,7 +101,10 @@ impl Witnessed {
 }
 
 /// Returns the lost cluster that a new one with this ID may replace.
-pub(super) async fn predecessor(settings: &Settings, own: ClusterId) -> Result<Option<Predecessor>, Failure> {
+pub(super) async fn predecessor(
+    settings: &Settings,
+    own: ClusterId,
+) -> Result<Option<PredecessorCluster>, Failure> {
     let Some(options) = options::backup::backups(settings)? else {
         return Ok(None);
     };
@@ -111,12 +114,12 @@ pub(super) async fn predecessor(settings: &Settings, own: ClusterId) -> Result<O
     )
     .await;
     let Ok(Ok(found)) = found else {
-        return Ok(Some(Predecessor::Unknown));
+        return Ok(Some(PredecessorCluster::Unknown));
     };
     if let Some(cluster) = found {
         tracing::warn!(%cluster, "the backup has another cluster; a new one defers unknown addresses and creates no account by login");
     }
-    Ok(found.map(Predecessor::Found))
+    Ok(found.map(PredecessorCluster::Found))
 }
 
 /// Writes a recovery's number to the backup destination, if there is one.

@@ -5,15 +5,15 @@
 //! may not see is reported as nonexistent.
 //!
 //! This module checks sessions. Its children check the standing of their accounts, rights in mailboxes, sharing borders,
-//! commands, transfers and content tickets.
+//! commands, transfers and content permits.
 
 mod border;
 mod command;
 mod lookup;
 mod mailbox;
 mod message;
+mod read_permit;
 mod standing;
-mod ticket;
 mod transfer;
 
 pub use border::SharingOptions;

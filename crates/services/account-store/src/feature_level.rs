@@ -87,13 +87,14 @@ fn required_level(command: &Command) -> FeatureLevel {
             FeatureLevel::SUBMISSIONS
         }
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
-        Command::Undelete(
-            UndeleteCommand::Redate { .. } | UndeleteCommand::Remove(_) | UndeleteCommand::Undo(_),
-        ) => FeatureLevel::REMEDIES,
+        Command::Undelete(UndeleteCommand::Redate { .. }) => FeatureLevel::CLOCK_CORRECTION,
+        Command::Undelete(UndeleteCommand::Remove(_) | UndeleteCommand::Undo(_)) => {
+            FeatureLevel::SUPPORT_TOOLS
+        }
         Command::Outgoing(command) => needed_for_outgoing(command),
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
-            AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,
+            AddressCommand::TakeOver { .. } => FeatureLevel::CUSTOMER_BORDERS,
             AddressCommand::ActivateAlias { .. } => FeatureLevel::SCRIPTS,
             AddressCommand::Reserve { .. }
             | AddressCommand::Activate { .. }
@@ -103,7 +104,7 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::ImapSieveEvent(command) => match command {
             ImapSieveCommand::Trigger(_, command) => required_level(command).max(FeatureLevel::SCRIPTS),
             ImapSieveCommand::ScriptDecision(review) if review.delivery.has_fallbacks() => {
-                FeatureLevel::SAFEGUARDS
+                FeatureLevel::DELIVERY_FALLBACKS
             }
             ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
         },
@@ -141,7 +142,7 @@ fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
         DomainCommand::Create(change, _) | DomainCommand::Configure(change)
             if change.fields.contains(&DomainField::Hosting) =>
         {
-            FeatureLevel::IDENTITIES
+            FeatureLevel::UNHOSTED_DOMAINS
         }
         DomainCommand::ChangeMembers(change)
             if change.admitted.iter().any(|member| member.name.is_some()) =>
@@ -149,7 +150,7 @@ fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
             FeatureLevel::CONSOLE
         }
         DomainCommand::RecordSurvey(_) => FeatureLevel::CONSOLE,
-        DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::BORDERS,
+        DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::CUSTOMER_BORDERS,
         DomainCommand::Configure(_)
         | DomainCommand::Remove
         | DomainCommand::ChangeMembers(_)
@@ -162,15 +163,17 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
         AccountCommand::Support(command) => needed_for_support(command),
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
-        AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
-        AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
-        | AccountCommand::ChangeLimits(_)
+        AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::PACK_REWRITES,
+        AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. }) => {
+            FeatureLevel::PACK_REWRITES
+        }
+        AccountCommand::ChangeLimits(_)
         | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::FinishRestoration(..)
-        | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
-        | AccountCommand::Webhook(WebhookCommand::ReportRefusal)
-        | AccountCommand::UpdateIndex(_)
-        | AccountCommand::Numbering(_) => FeatureLevel::IDENTITIES,
+        | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_)) => FeatureLevel::VERSION_0_2,
+        AccountCommand::Webhook(WebhookCommand::ReportRefusal) => FeatureLevel::COMPLETE_EVENTS,
+        AccountCommand::UpdateIndex(_) => FeatureLevel::JMAP,
+        AccountCommand::Numbering(_) => FeatureLevel::TAKEOVERS,
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)
             | BorderCommand::Remove { .. }
@@ -182,14 +185,16 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
             | BorderCommand::Settle(_)
             | BorderCommand::EndRetention
             | BorderCommand::SwitchProtocols { .. },
-        )
-        | AccountCommand::Pack(
+        ) => FeatureLevel::CUSTOMER_BORDERS,
+        AccountCommand::Pack(
             PackCommand::Begin(_) | PackCommand::Commit(_) | PackCommand::Abandon(_) | PackCommand::Forget(_),
-        )
-        | AccountCommand::Webhook(WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_))
-        | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::BORDERS,
+        ) => FeatureLevel::OFFLOADING,
+        AccountCommand::Webhook(WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_)) => {
+            FeatureLevel::WEBHOOKS
+        }
+        AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::LAST_LOGIN,
         AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_) => FeatureLevel::TENANTS,
-        AccountCommand::SetRestoration(state) if state.partial_at.is_some() => FeatureLevel::SAFEGUARDS,
+        AccountCommand::SetRestoration(state) if state.partial_at.is_some() => FeatureLevel::PARTIAL_RESTORES,
         AccountCommand::Create(NewAccount { credentials, .. })
         | AccountCommand::SetCredentials(credentials)
         | AccountCommand::UpgradeCredentials { credentials, .. }
@@ -235,14 +240,14 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
 fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
     match command {
         SupportCommand::EndSessions => FeatureLevel::CONSOLE,
-        SupportCommand::RestoreAccess { .. } => FeatureLevel::STANDING,
+        SupportCommand::RestoreAccess { .. } => FeatureLevel::LOGIN_CHECKS,
         SupportCommand::Secure { .. }
         | SupportCommand::SetSendingLimit(_)
         | SupportCommand::ReportSendingLimit
         | SupportCommand::SwitchProtocols { .. }
         | SupportCommand::ReleaseQueue
         | SupportCommand::PruneHistory
-        | SupportCommand::RestoreSecured(_) => FeatureLevel::REMEDIES,
+        | SupportCommand::RestoreSecured(_) => FeatureLevel::SUPPORT_TOOLS,
     }
 }
 
@@ -250,14 +255,14 @@ fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
 fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
     match command {
         ForwardingCommand::ChangeForward { .. } => FeatureLevel::CONSOLE,
-        _ if command.has_bindings() => FeatureLevel::IDENTITIES,
+        _ if command.has_bindings() => FeatureLevel::BOUND_TARGETS,
         ForwardingCommand::Rebind(_)
         | ForwardingCommand::MarkAsTarget
-        | ForwardingCommand::SwapVacation(_) => FeatureLevel::IDENTITIES,
+        | ForwardingCommand::SwapVacation(_) => FeatureLevel::BOUND_TARGETS,
         ForwardingCommand::SetForward(_)
         | ForwardingCommand::SetVacation(_)
         | ForwardingCommand::MakeTeam { .. }
-        | ForwardingCommand::ChangeTargets(_) => FeatureLevel::BORDERS,
+        | ForwardingCommand::ChangeTargets(_) => FeatureLevel::FORWARDING,
     }
 }
 
@@ -271,29 +276,29 @@ fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
             | ImportStep::Unlink { .. }
             | ImportStep::Changes { .. }
             | ImportStep::Finish { .. }
-            | ImportStep::Retire { .. } => FeatureLevel::SAFEGUARDS,
+            | ImportStep::Retire { .. } => FeatureLevel::TRACKED_IMPORTS,
         },
         ImportCommand::Messages { messages, .. }
             if messages.iter().any(|message| message.joined_thread.is_some()) =>
         {
-            FeatureLevel::RECOVERY
+            FeatureLevel::RESTORED_THREADS
         }
         ImportCommand::Mailbox(_)
         | ImportCommand::Messages { .. }
         | ImportCommand::Changes { .. }
         | ImportCommand::Script(_) => FeatureLevel::SCRIPTS,
-        ImportCommand::WithheldScript(_) => FeatureLevel::REMEDIES,
+        ImportCommand::WithheldScript(_) => FeatureLevel::SUPPORT_TOOLS,
     }
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
     match command {
-        TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SAFEGUARDS,
+        TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SHARED_FILING,
         // A transfer has a sender if a user caused it, and none if an administrator did.
         TransferCommand::Settle {
             undelete: Some(_), ..
-        } => FeatureLevel::IDENTITIES,
+        } => FeatureLevel::VERSION_0_2,
         TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::RecordSharing(_)
@@ -310,9 +315,11 @@ fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
 fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
     match command {
         MessageCommand::Copy { trash_allowance, .. } if *trash_allowance != QuotaUsage::default() => {
-            FeatureLevel::SAFEGUARDS
+            FeatureLevel::TRASH_ALLOWANCE
         }
-        MessageCommand::RefreshVirtual(refresh) if refresh.parser_version > 0 => FeatureLevel::SAFEGUARDS,
+        MessageCommand::RefreshVirtual(refresh) if refresh.parser_version > 0 => {
+            FeatureLevel::PARSER_VERSIONS
+        }
         MessageCommand::RefreshVirtual(_) => FeatureLevel::SHARING,
         MessageCommand::Store { operation, .. } => match operation {
             FlagOperation::ReplaceWithin(_) => FeatureLevel::SHARING,
@@ -322,11 +329,11 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
             FeatureLevel::SUBMISSIONS
         }
         MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(is_local_forward) => {
-            FeatureLevel::IDENTITIES
+            FeatureLevel::BOUND_TARGETS
         }
-        MessageCommand::Deliver(delivery) if delivery.has_fallbacks() => FeatureLevel::SAFEGUARDS,
+        MessageCommand::Deliver(delivery) if delivery.has_fallbacks() => FeatureLevel::DELIVERY_FALLBACKS,
         MessageCommand::Deliver(delivery) if delivery.has_side_effects() => FeatureLevel::SCRIPTS,
-        MessageCommand::PinUidls { .. } => FeatureLevel::POLICIES,
+        MessageCommand::PinUidls { .. } => FeatureLevel::PINNED_UIDLS,
         MessageCommand::Expire(_) => FeatureLevel::SCRIPTS,
         MessageCommand::Deliver(_) | MessageCommand::Replace { .. } => FeatureLevel::DELIVERIES,
         MessageCommand::Append { .. }
@@ -340,7 +347,7 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
     match command {
-        MailboxCommand::MoveInbox { .. } => FeatureLevel::SAFEGUARDS,
+        MailboxCommand::MoveInbox { .. } => FeatureLevel::INBOX_MOVES,
         MailboxCommand::Grant(change) => match change.to {
             Grantee::Domain(_) => FeatureLevel::TENANTS,
             Grantee::Anyone | Grantee::Account { .. } => FeatureLevel::SHARING,
@@ -365,7 +372,7 @@ fn needed_for_outgoing(command: &OutgoingCommand) -> FeatureLevel {
         OutgoingCommand::Submission(_) => FeatureLevel::SUBMISSIONS,
         OutgoingCommand::Salvage { mail, .. } if has_record(mail) => FeatureLevel::SUBMISSIONS,
         OutgoingCommand::Salvage { .. } => FeatureLevel::STANDBY_SETS,
-        OutgoingCommand::Requeue { mail, .. } if is_local_forward(mail) => FeatureLevel::IDENTITIES,
+        OutgoingCommand::Requeue { mail, .. } if is_local_forward(mail) => FeatureLevel::BOUND_TARGETS,
         OutgoingCommand::RecordAttempt { .. }
         | OutgoingCommand::Retry(_)
         | OutgoingCommand::Settle { .. }
@@ -618,7 +625,7 @@ mod tests {
         );
         check_wait(
             &[Command::Import(ImportCommand::Tracked(import))],
-            FeatureLevel::SAFEGUARDS,
+            FeatureLevel::DELIVERY_FALLBACKS,
         );
     }
 
@@ -641,7 +648,7 @@ mod tests {
             ..NewDelivery::default()
         };
         let deliver = Command::Message(MessageCommand::Deliver(delivery));
-        check_wait(&[deliver], FeatureLevel::SAFEGUARDS);
+        check_wait(&[deliver], FeatureLevel::DELIVERY_FALLBACKS);
     }
 
     #[test]

@@ -96,12 +96,12 @@ impl AccountStore {
         self.options()
             .policy
             .history
-            .filter(|retention| !retention.is_zero() && self.feature_level() >= FeatureLevel::REMEDIES)
+            .filter(|retention| !retention.is_zero() && self.feature_level() >= FeatureLevel::SUPPORT_TOOLS)
     }
 
     /// Fails until every node knows the tools of a help desk.
     pub fn check_support(&self) -> Result<(), StoreError> {
-        (self.feature_level() >= FeatureLevel::REMEDIES)
+        (self.feature_level() >= FeatureLevel::SUPPORT_TOOLS)
             .then_some(())
             .ok_or(NOT_FINALIZED)
     }

@@ -151,7 +151,7 @@ impl AccountStore {
         let Subject::Account(account) = entry.subject else {
             return Ok(());
         };
-        if self.options().cold_tier.is_none() || self.feature_level() < FeatureLevel::IDENTITIES {
+        if self.options().cold_tier.is_none() || self.feature_level() < FeatureLevel::PACK_REWRITES {
             return Ok(());
         }
         let blobs = self

@@ -258,22 +258,24 @@ impl AccountStore {
     /// Returns the policy of an entry, as far as every node supports it.
     fn policy_for(&self, command: &Command, origin: Origin) -> Option<EntryPolicy> {
         let level = self.feature_level();
-        (level >= FeatureLevel::POLICIES).then(|| {
+        (level >= FeatureLevel::ENTRY_POLICIES).then(|| {
             let policy = self
                 .options()
                 .policy
                 .for_command(command, (level >= FeatureLevel::TENANTS).then_some(origin));
-            let has_wide_limits = level >= FeatureLevel::BORDERS;
+            let has_wide_limits = level >= FeatureLevel::CUSTOMER_BORDERS;
             EntryPolicy {
                 has_wide_limits,
-                records_release: level >= FeatureLevel::IDENTITIES,
-                has_complete_events: level >= FeatureLevel::IDENTITIES,
+                records_release: level >= FeatureLevel::VERSION_0_2,
+                has_complete_events: level >= FeatureLevel::COMPLETE_EVENTS,
                 has_full_history: level >= FeatureLevel::CONSOLE,
-                clock: (level >= FeatureLevel::REMEDIES).then(|| match self.environment().clock_doubt() {
-                    Some(_) => ClockTrust::Doubted,
-                    None => ClockTrust::Trusted,
+                clock: (level >= FeatureLevel::CLOCK_CORRECTION).then(|| {
+                    match self.environment().clock_doubt() {
+                        Some(_) => ClockTrust::Doubted,
+                        None => ClockTrust::Trusted,
+                    }
                 }),
-                history: policy.history.filter(|_| level >= FeatureLevel::REMEDIES),
+                history: policy.history.filter(|_| level >= FeatureLevel::SUPPORT_TOOLS),
                 events: if has_wide_limits {
                     policy.events
                 } else {
@@ -286,7 +288,7 @@ impl AccountStore {
 
     /// Adds the Trash allowance to a COPY and lets RENAME keep INBOX, once every node supports both.
     fn with_safeguards(&self, command: Command) -> Command {
-        if self.feature_level() >= FeatureLevel::SAFEGUARDS {
+        if self.feature_level() >= FeatureLevel::TRASH_ALLOWANCE {
             command
                 .keeping_inbox()
                 .with_trash_allowance(self.options().trash_allowance)

@@ -23,7 +23,7 @@ impl AccountStore {
             self.tally(account, HistoryKind::OverQuota.into());
         }
         let is_wanted = self.options().policy.events.contains(EventKind::QuotaExceed)
-            && self.feature_level() >= FeatureLevel::IDENTITIES;
+            && self.feature_level() >= FeatureLevel::COMPLETE_EVENTS;
         if is_wanted
             && checked == Err(Rejection::OverQuota.into())
             && let Err(error) = Box::pin(self.queue_refusal(account)).await

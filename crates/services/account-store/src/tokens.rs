@@ -11,7 +11,7 @@ use mailstore::ports::{Caller, SessionInfo};
 use mailstore::time::Timestamp;
 use parking_lot::{Mutex, RwLock};
 use sasl::{
-    ConsoleClaims, ContentClaims, KeyRing, PassClaims, PassthroughClaims, SessionClaims, TokenSigner,
+    ConsoleClaims, KeyRing, PassClaims, PassthroughClaims, ReadPermitClaims, SessionClaims, TokenSigner,
 };
 
 use crate::sessions::Entitlement;
@@ -89,9 +89,9 @@ impl Tokens {
         Verified { claims, until }
     }
 
-    /// Returns a signed ticket.
-    pub(crate) fn mint_ticket(&self, claims: &ContentClaims) -> Bytes {
-        self.keys().1.mint_ticket(claims)
+    /// Returns a signed read permit.
+    pub(crate) fn mint_read_permit(&self, claims: &ReadPermitClaims) -> Bytes {
+        self.keys().1.mint_read_permit(claims)
     }
 
     /// Returns a signed pass.
@@ -114,9 +114,14 @@ impl Tokens {
         self.keys().0.verify_console_ticket(ticket, now).ok()
     }
 
-    /// Returns the claims of a ticket if it is authentic, issued to this presenter and unexpired.
-    pub(crate) fn ticket(&self, ticket: &[u8], presenter: &str, now: Timestamp) -> Option<ContentClaims> {
-        self.keys().0.verify_ticket(ticket, presenter, now).ok()
+    /// Returns the claims of a read permit if it is authentic, issued to this presenter and unexpired.
+    pub(crate) fn read_permit(
+        &self,
+        permit: &[u8],
+        presenter: &str,
+        now: Timestamp,
+    ) -> Option<ReadPermitClaims> {
+        self.keys().0.verify_read_permit(permit, presenter, now).ok()
     }
 
     /// Returns the claims of the caller's token if it is authentic, the caller's own and unexpired.

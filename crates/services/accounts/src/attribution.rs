@@ -33,7 +33,7 @@ impl AccountRouter {
 
     /// Fails until every node has the port `NodeSupport`.
     pub(crate) fn check_support(&self) -> Result<(), StoreError> {
-        self.check_finalized(FeatureLevel::REMEDIES)
+        self.check_finalized(FeatureLevel::SUPPORT_TOOLS)
     }
 
     pub(crate) fn check_console(&self) -> Result<(), StoreError> {

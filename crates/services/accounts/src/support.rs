@@ -123,7 +123,7 @@ impl SupportAdministration for AccountRouter {
 #[async_trait]
 impl SourceLogins for AccountRouter {
     async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
-        match self.check_finalized(FeatureLevel::STANDING) {
+        match self.check_finalized(FeatureLevel::LOGIN_CHECKS) {
             Err(error) if error == NOT_FINALIZED => return Ok(SourceLogin::default()),
             checked => checked?,
         }

@@ -191,7 +191,7 @@ impl Authenticator {
             };
             let derived = self.derive(secret, other);
             let verifiers = derived.await?;
-            if self.store.feature_level() < FeatureLevel::POLICIES
+            if self.store.feature_level() < FeatureLevel::OPTIONAL_SCRAM
                 && verifiers
                     .password
                     .as_ref()

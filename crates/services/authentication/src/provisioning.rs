@@ -138,7 +138,7 @@ impl Provisioner {
     pub(crate) async fn credentials_from_source(&self, account: &Account) -> Result<Credentials, StoreError> {
         let user = self.find_recipient(&account.address, None).await?;
         let key = user.ok_or(Rejection::Secret)?.key;
-        let key = key.filter(|_| self.store.feature_level() >= FeatureLevel::POLICIES);
+        let key = key.filter(|_| self.store.feature_level() >= FeatureLevel::SOURCE_KEYS);
         if let Some(key) = &key
             && !self.store.router()?.reserve_key(key, account.id).await?
         {
@@ -243,7 +243,7 @@ impl Provisioner {
         } else {
             account.credentials == Credentials::default()
         };
-        if is_due && self.store.feature_level() >= FeatureLevel::POLICIES {
+        if is_due && self.store.feature_level() >= FeatureLevel::SOURCE_KEYS {
             match Box::pin(self.tie(account)).await {
                 Ok(()) => {}
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => {

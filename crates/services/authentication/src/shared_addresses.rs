@@ -20,7 +20,7 @@ impl Provisioner {
     /// # Errors
     /// If the source does not return all of its users, or a storage error.
     pub async fn provision_shared(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
-        if self.store.feature_level() < FeatureLevel::BORDERS {
+        if self.store.feature_level() < FeatureLevel::FORWARDING {
             return Ok(None);
         }
         let members = match self.members(address).await {

@@ -57,7 +57,7 @@ impl NodeBackups {
     /// Returns whether the cluster can record its relation to the backup.
     pub(crate) fn can_record(&self) -> bool {
         self.access.get().is_some()
-            && self.store.replication().known_feature_level() >= Some(FeatureLevel::REMEDIES)
+            && self.store.replication().known_feature_level() >= Some(FeatureLevel::BACKUP_FORKS)
     }
 
     pub(crate) fn check_can_record(&self) -> Result<&TopologyAccess, StoreError> {
@@ -86,7 +86,7 @@ impl NodeBackups {
 
     /// Below its feature level, the step is left out, and all unknown addresses and domains stay deferred.
     pub(crate) async fn record_if_supported(&self, step: CatchUpStep) -> Result<(), StoreError> {
-        if self.store.replication().known_feature_level() < Some(FeatureLevel::RECOVERY) {
+        if self.store.replication().known_feature_level() < Some(FeatureLevel::AUTOMATIC_CATCH_UP) {
             return Ok(());
         }
         self.record(BackupStep::CatchUp(step)).await

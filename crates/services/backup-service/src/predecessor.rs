@@ -2,7 +2,7 @@
 
 use backup::Destination;
 use mailstore::{ClusterId, StoreError};
-use topology::{BackupStep, Predecessor};
+use topology::{BackupStep, PredecessorCluster};
 
 use crate::error::store_error;
 use crate::node_backups::NodeBackups;
@@ -34,7 +34,7 @@ impl NodeBackups {
             return self.forget_predecessor("it has its first account").await;
         }
         // Until then, the destination may hang.
-        if known.backup.predecessor != Some(Predecessor::Unknown) || !self.is_writer() {
+        if known.backup.predecessor != Some(PredecessorCluster::Unknown) || !self.is_writer() {
             return Ok(());
         }
         match find_predecessor(&agent.options.destination, known.cluster)

@@ -494,7 +494,7 @@ impl Restorer {
         if !is_served(saved.account) {
             target.note("the saved account had been removed; the restored one is not");
         }
-        if self.service.backups.store.feature_level() >= FeatureLevel::IDENTITIES {
+        if self.service.backups.store.feature_level() >= FeatureLevel::VERSION_0_2 {
             let finish = AccountCommand::FinishRestoration(restoration, LEASE_KEY);
             match self.change(target, Command::Account(finish)).await {
                 // An account at its limit of tracking records evicts the lease.
@@ -537,7 +537,7 @@ impl Restorer {
     /// index.
     fn outcome(&self, target: &mut Target, saved: Saved<'_>, index: u64) -> Restoration {
         let is_partial = target.is_partial && self.request.mailbox.is_none();
-        let can_record = self.service.backups.store.feature_level() >= FeatureLevel::SAFEGUARDS;
+        let can_record = self.service.backups.store.feature_level() >= FeatureLevel::PARTIAL_RESTORES;
         if is_partial && !saved.account.is_being_restored() {
             target.note(if can_record {
                 "once the cause is fixed, the same command adds what is missing"

@@ -176,7 +176,7 @@ impl Source for GroupSource<'_> {
     }
 
     fn last_group(&self) -> Option<GroupId> {
-        let is_finalized = self.agent.store.feature_level() >= FeatureLevel::SAFEGUARDS;
+        let is_finalized = self.agent.store.feature_level() >= FeatureLevel::BACKUP_MANIFESTS;
         let last = self.agent.last_group();
         last.filter(|_| is_finalized)
     }

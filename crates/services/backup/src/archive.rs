@@ -54,7 +54,7 @@ pub struct LogArchive {
     /// The last file that this archive wrote.
     last_segment: Option<SegmentName>,
     /// The writer of the file that ends at `written`.
-    predecessor: Option<WriterId>,
+    previous_writer: Option<WriterId>,
     /// The last position written or buffered.
     taken: Position,
     time: Timestamp,
@@ -102,7 +102,7 @@ impl LogArchive {
                 && source.entries(at, 1).await?.is_some()
             {
                 return Ok(Self {
-                    predecessor: writer_of(&files, line, last).await?,
+                    previous_writer: writer_of(&files, line, last).await?,
                     moved_in: moved_in(source).await?,
                     lacking_bodies: files.lacking_bodies(line).await?,
                     ..Self::new(files, line, at, time, last_run)
@@ -148,7 +148,7 @@ impl LogArchive {
             is_contended: false,
             written: at,
             last_segment: None,
-            predecessor: None,
+            previous_writer: None,
             taken: at,
             time,
             buffer: Vec::new(),
@@ -347,7 +347,7 @@ impl LogArchive {
         }
         let link = Link {
             writer: files.writer_id(),
-            predecessor: self.predecessor,
+            previous_writer: self.previous_writer,
         };
         let bytes = files.put_segment(*line, &name, &self.buffer, packs, link).await?;
         loop {
@@ -375,7 +375,7 @@ impl LogArchive {
             checked = Some(newer);
         }
         self.last_segment = Some(name);
-        self.predecessor = link.writer;
+        self.previous_writer = link.writer;
         Ok(bytes)
     }
 

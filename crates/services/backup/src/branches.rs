@@ -140,8 +140,9 @@ impl Search<'_> {
         for name in candidates.copied().collect::<Vec<_>>() {
             let link = self.outline(name).await?.map(|outline| outline.link);
             // A file in between may be lost.
-            let follows =
-                |link: &Link| link.writer == writer || (name.first == first && link.predecessor == writer);
+            let follows = |link: &Link| {
+                link.writer == writer || (name.first == first && link.previous_writer == writer)
+            };
             if let Some(link) = link.filter(|link| writer.is_some() && follows(link)) {
                 branch.files.push((name, link.writer));
                 return Ok(());

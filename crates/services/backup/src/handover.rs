@@ -45,7 +45,7 @@ pub(crate) struct Cut {
 }
 
 /// The source of a move that has ended in a group since its run began, just before the release.
-pub(crate) struct Predecessor {
+pub(crate) struct MoveSource {
     arrival: SlotCommand,
     /// The index of the entry with which the group took the slots.
     owned_at: u64,
@@ -132,14 +132,14 @@ impl GroupReader {
                 if !state.is_frozen(cut.slot)? {
                     state.damage.extend(damage);
                 }
-                state.load_predecessors().await?;
+                state.load_move_sources().await?;
             }
             Ok(found)
         })
     }
 }
 
-impl Predecessor {
+impl MoveSource {
     pub(crate) fn accounts(&self) -> impl Iterator<Item = AccountId> {
         let accounts = self.state.accounts().into_iter();
         accounts.filter(|id| self.arrival.slots.contains(id.slot()))
@@ -198,14 +198,14 @@ impl GroupState {
 
     /// Loads the sources of the slots that have arrived since the run began. The log has no settings of their domains, and lacks
     /// the accounts that were copied before the run.
-    pub(crate) async fn load_predecessors(&mut self) -> Result<()> {
+    pub(crate) async fn load_move_sources(&mut self) -> Result<()> {
         let mut arrivals = Vec::new();
         for saved in self.entries_of(&Subject::Header) {
             let arrival = slot_command(saved)?.filter(|command| command.step == SlotStep::Own);
             arrivals.extend(arrival.map(|arrival| (arrival, saved.index)));
         }
         for (arrival, owned_at) in arrivals {
-            let is_repeated = self.predecessors.iter().any(|known| known.arrival == arrival);
+            let is_repeated = self.move_sources.iter().any(|known| known.arrival == arrival);
             let Some((slot, from)) = self.origin_of(&arrival)?.filter(|_| !is_repeated) else {
                 continue;
             };
@@ -215,7 +215,7 @@ impl GroupState {
             };
             let source = GroupReader::open(self.reader.files.sibling(from)).await?;
             match source.state_before(cut, self.wanted).await? {
-                Some(state) => self.predecessors.push(Predecessor {
+                Some(state) => self.move_sources.push(MoveSource {
                     arrival,
                     owned_at,
                     state,
@@ -235,7 +235,7 @@ impl GroupState {
 
     /// Returns a wanted slot of an arrival that is still here, and the other group from which it has come.
     fn origin_of(&self, arrival: &SlotCommand) -> Result<Option<(Slot, GroupId)>> {
-        // This also ends the search for the predecessors of predecessors.
+        // This also ends the search for the sources of earlier moves.
         if self.cut.is_some_and(|cut| arrival.move_id.0 >= cut.epoch) {
             return Ok(None);
         }
@@ -256,36 +256,36 @@ impl GroupState {
         Ok(matches!(state, Some(SlotState::Arriving { move_id, .. }) if move_id == moving))
     }
 
-    pub(crate) fn predecessor_of(&self, id: AccountId) -> Option<&Predecessor> {
-        let mut newest_first = self.predecessors.iter().rev();
-        newest_first.find(|predecessor| predecessor.arrival.slots.contains(id.slot()))
+    pub(crate) fn move_source_of(&self, id: AccountId) -> Option<&MoveSource> {
+        let mut newest_first = self.move_sources.iter().rev();
+        newest_first.find(|move_source| move_source.arrival.slots.contains(id.slot()))
     }
 
     /// Returns an account whose copy began before the run, and that the run lacks. Its rows are empty if it has been purged since.
     pub(crate) async fn inherited_account(&self, id: AccountId) -> Result<Option<AccountState>> {
-        let Some(predecessor) = self.predecessor_of(id).filter(|_| self.saved(id).is_none()) else {
+        let Some(move_source) = self.move_source_of(id).filter(|_| self.saved(id).is_none()) else {
             return Ok(None);
         };
-        if !self.began_during(predecessor.arrival.move_id, id.slot())? || self.has_whole_copy(id)? {
+        if !self.began_during(move_source.arrival.move_id, id.slot())? || self.has_whole_copy(id)? {
             return Ok(None);
         }
-        let Some(mut found) = predecessor.account(id).await? else {
+        let Some(mut found) = move_source.account(id).await? else {
             return Ok(None);
         };
         found.group = self.reader.files.group();
         found.damage.extend(self.damage.iter().cloned());
-        if !predecessor.state.is_frozen(id.slot())? {
+        if !move_source.state.is_frozen(id.slot())? {
             // The later entries cannot be applied: their UIDs may refer to other messages.
             let detail = "the log before a slot move is missing";
             found
                 .damage
-                .insert(predecessor.state.reader.files.damage("lines", detail));
+                .insert(move_source.state.reader.files.damage("lines", detail));
             found.is_truncated = true;
             return Ok(Some(found));
         }
         let mut rows = MemoryRows::new();
-        let install = predecessor.installation(id, &found.rows);
-        apply_in_group(&self.header, &mut rows, predecessor.owned_at - 1, &install)?;
+        let install = move_source.installation(id, &found.rows);
+        apply_in_group(&self.header, &mut rows, move_source.owned_at - 1, &install)?;
         (found.rows, found.added) = self.replay(id, rows, u64::MAX)?;
         found.as_of = self.as_of();
         found.is_truncated |= self.is_truncated;

@@ -25,7 +25,7 @@ struct WireEntries {
     #[prost(fixed64, optional, tag = "3")]
     writer: Option<u64>,
     #[prost(fixed64, optional, tag = "4")]
-    predecessor: Option<u64>,
+    previous_writer: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -46,7 +46,7 @@ struct WireEntry {
 pub(crate) struct Link {
     pub(crate) writer: Option<WriterId>,
     /// The writer of the file that ends before this one's first entry.
-    pub(crate) predecessor: Option<WriterId>,
+    pub(crate) previous_writer: Option<WriterId>,
 }
 
 /// The content of a log file.
@@ -122,7 +122,7 @@ impl GroupFiles {
         }
         frame.packs = packs.concat().into();
         frame.writer = link.writer.map(|id| id.0);
-        frame.predecessor = link.predecessor.map(|id| id.0);
+        frame.previous_writer = link.previous_writer.map(|id| id.0);
         let data = file.finish(&frame.encode_to_vec());
         let written = data.len() as u64;
         self.put(&path(line, name), data).await?;
@@ -145,7 +145,7 @@ impl GroupFiles {
             segment.packs.extend(names::pack_ids(&frame.packs));
             segment.link = Link {
                 writer: frame.writer.map(WriterId),
-                predecessor: frame.predecessor.map(WriterId),
+                previous_writer: frame.previous_writer.map(WriterId),
             };
             segment
                 .entries

@@ -235,8 +235,8 @@ impl Repository {
 /// Returns when the log after a run gave a login address to which account.
 fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
     let mut found = Vec::new();
-    for predecessor in &state.predecessors {
-        found.extend(assignments(&predecessor.state, address)?);
+    for move_source in &state.move_sources {
+        found.extend(assignments(&move_source.state, address)?);
     }
     for id in state.accounts() {
         for saved in state.entries_of(&Subject::Account(id)) {

@@ -19,7 +19,7 @@ use prost::Message;
 use tokio::sync::OnceCell;
 
 use crate::error::{Damage, Error, Result};
-use crate::handover::{Cut, Predecessor};
+use crate::handover::{Cut, MoveSource};
 use crate::log::{self, SavedEntry};
 use crate::names::{RunName, Timeline};
 use crate::reader::{GroupReader, Packs};
@@ -61,7 +61,7 @@ pub struct GroupState {
     pub(crate) cut: Option<Cut>,
     pub(crate) released: Option<Timestamp>,
     /// The former states of the slots that have arrived since the run began.
-    pub(crate) predecessors: Vec<Predecessor>,
+    pub(crate) move_sources: Vec<MoveSource>,
     pub(crate) line: Timeline,
     pub(crate) name: RunName,
     pub(crate) run: Run,
@@ -120,7 +120,7 @@ impl GroupReader {
         runs.sort_by_key(|(_, run)| !run.is_complete);
         let mut state = self.state_from(runs, wanted, None).await?;
         if let Some(state) = &mut state {
-            state.load_predecessors().await?;
+            state.load_move_sources().await?;
         }
         Ok(state)
     }
@@ -168,7 +168,7 @@ impl GroupReader {
             wanted,
             cut,
             released: None,
-            predecessors: Vec::new(),
+            move_sources: Vec::new(),
             line,
             name,
             run,
@@ -296,7 +296,7 @@ impl GroupState {
             Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
         });
         let others = self.newer.keys().chain(self.after_gap.keys()).copied();
-        let inherited = self.predecessors.iter().flat_map(Predecessor::accounts);
+        let inherited = self.move_sources.iter().flat_map(MoveSource::accounts);
         let all: BTreeSet<_> = listed.chain(changed).chain(others).chain(inherited).collect();
         all.into_iter().collect()
     }
@@ -307,8 +307,8 @@ impl GroupState {
     /// If an entry cannot be decoded.
     pub fn domains(&self) -> Result<Vec<Domain>> {
         let mut saved = Vec::new();
-        for predecessor in &self.predecessors {
-            saved.extend(predecessor.domains()?);
+        for move_source in &self.move_sources {
+            saved.extend(move_source.domains()?);
         }
         let mut domains: BTreeMap<_, _> = saved
             .iter()
@@ -363,7 +363,7 @@ impl GroupState {
     #[must_use]
     pub fn address_of(&self, id: AccountId) -> Option<&Address> {
         let created_as = || self.after_gap.get(&id)?.created_as.as_ref();
-        let inherited = || self.predecessor_of(id)?.state.address_of(id);
+        let inherited = || self.move_source_of(id)?.state.address_of(id);
         self.saved(id)
             .map(|saved| &saved.address)
             .or_else(created_as)

@@ -109,12 +109,12 @@ pub(crate) async fn store_generated_content(
 }
 
 /// Gives every queued action of a delivery the copy to store if it fails; `None` if the delivery stores the message itself.
-/// Below [`FeatureLevel::SAFEGUARDS`] outgoing mail is queued without a fallback, and one is derived when it fails.
+/// Below [`FeatureLevel::DELIVERY_FALLBACKS`] outgoing mail is queued without a fallback, and one is derived when it fails.
 pub(crate) fn attach_fallbacks(delivery: &mut NewDelivery, copy: Option<&FallbackCopy>, level: FeatureLevel) {
     for mail in &mut delivery.outgoing {
         let mut fallback = mail.fallback.take().unwrap_or_default();
         fallback.copy = copy.cloned();
-        mail.fallback = (level >= FeatureLevel::SAFEGUARDS).then_some(fallback);
+        mail.fallback = (level >= FeatureLevel::DELIVERY_FALLBACKS).then_some(fallback);
     }
     for shared in &mut delivery.shared_copies {
         shared.fallback.copy = copy.cloned();

@@ -43,7 +43,7 @@ pub struct Decision {
     /// gets no notice.
     pub failed_action: Option<FailedScript>,
     /// Mailboxes of other accounts that get the message, from
-    /// [`FeatureLevel::SAFEGUARDS`](topology::FeatureLevel::SAFEGUARDS) on.
+    /// [`FeatureLevel::DELIVERY_FALLBACKS`](topology::FeatureLevel::DELIVERY_FALLBACKS) on.
     pub shared: Vec<SharedKeep>,
     /// The script commands behind the decision.
     pub origins: ActionOrigins,

@@ -50,7 +50,7 @@ use self::stall::Stall;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
 use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
-use crate::queues::{Lane, QueueStatus, Schedule};
+use crate::queues::{QueueStatus, Schedule, SenderPool};
 use crate::srs::SenderRewriting;
 
 /// Maximum number of discovered accounts waiting to be scheduled.
@@ -328,7 +328,7 @@ impl Outbox {
                 tracing::info!(account = %queue.account, %error, "failed to read an outgoing queue; will retry");
                 let now = self.store.steady_now();
                 Some(QueueStatus {
-                    lane: Lane::Main,
+                    pool: SenderPool::Main,
                     due: now.after(BACKOFF.pause(0)),
                     waiting: 0,
                     oldest: now,

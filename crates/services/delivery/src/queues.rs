@@ -19,7 +19,7 @@ use replicas::AccountPredicate;
 use tokio::sync::mpsc;
 
 pub use due::{AllQueuesDue, QueuesDue};
-pub(crate) use schedule::{Lane, QueueStatus, Schedule};
+pub(crate) use schedule::{QueueStatus, Schedule, SenderPool};
 
 /// Delay before a failed scan of a group is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -30,9 +30,9 @@ use health::Attempts;
 pub use health::WebhookHealth;
 use next::{Gap, Unconfirmed};
 
-use crate::queues::{AccountQueue, AllQueuesDue, Lane, QueueStatus, Schedule, find_queues};
+use crate::queues::{AccountQueue, AllQueuesDue, QueueStatus, Schedule, SenderPool, find_queues};
 
-/// Number of concurrent requests in each lane, each for another account.
+/// Number of concurrent requests in each pool, each for another account.
 const SENDERS: u32 = 16;
 /// Maximum number of discovered accounts waiting to be scheduled.
 const FOUND_MAX: usize = 64;
@@ -111,8 +111,8 @@ impl Webhooks {
                     find_queues(&self.store, &due.webhook_events, read::has_events, found),
                     self.schedule_found(queues),
                     self.commit_departing(),
-                    join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Main))),
-                    join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Retry)))
+                    join_all((0..SENDERS).map(|_| self.run_sender(options, SenderPool::Main))),
+                    join_all((0..SENDERS).map(|_| self.run_sender(options, SenderPool::Retry)))
                 )
             };
             // The next leader repeats what is not committed.
@@ -163,9 +163,9 @@ impl Webhooks {
             .is_some_and(|slots| slots.contains(queue.account.slot()))
     }
 
-    async fn run_sender(&self, options: &WebhookOptions, lane: Lane) {
+    async fn run_sender(&self, options: &WebhookOptions, pool: SenderPool) {
         loop {
-            let queue = self.schedule.next_in(lane, || self.store.steady_now()).await;
+            let queue = self.schedule.next_in(pool, || self.store.steady_now()).await;
             if self.update(queue, |_| {}).retry > self.store.steady_now() {
                 // A new event does not shorten the pause after a failure.
                 self.release(queue).await;
@@ -192,7 +192,7 @@ impl Webhooks {
             self.release(queue).await;
             // A million accounts must not each keep finding out that the receiver is down.
             if has_failed
-                && lane == Lane::Retry
+                && pool == SenderPool::Retry
                 && let Some(failures) = self.attempts.failures_while_down()
             {
                 tokio::time::sleep(BACKOFF.pause(failures / SENDERS)).await;
@@ -307,17 +307,17 @@ impl Webhooks {
         let progress = self.progress.lock().get(&queue).copied().unwrap_or_default();
         let now = self.store.steady_now();
         let never = Timestamp(u64::MAX);
-        let lane = match progress.failures {
+        let pool = match progress.failures {
             // A single failure must not put an account behind those that are always rejected.
-            0 | 1 => Lane::Main,
-            _ => Lane::Retry,
+            0 | 1 => SenderPool::Main,
+            _ => SenderPool::Retry,
         };
         let Unconfirmed { queued, gap, first } = match self.unconfirmed(queue, progress.confirmed).await {
             Ok(found) => found,
             Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return None,
             Err(_) => {
                 return Some(QueueStatus {
-                    lane,
+                    pool,
                     due: now.after(BACKOFF.pause(progress.failures)),
                     waiting: 0,
                     oldest: never,
@@ -344,7 +344,7 @@ impl Webhooks {
             }
         };
         Some(QueueStatus {
-            lane,
+            pool,
             due: due.max(progress.retry),
             waiting: queued.waiting.saturating_sub(uncommitted),
             oldest,

@@ -136,7 +136,7 @@ impl EmailService {
 
     /// Returns the view, with everything that was committed before the call, and equal to the index. Cancel-safe.
     pub(crate) async fn current(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
-        if self.store.feature_level() < FeatureLevel::IDENTITIES {
+        if self.store.feature_level() < FeatureLevel::JMAP {
             return Err(StoreError::unavailable(
                 "JMAP needs `facteur cluster finalize-upgrade`",
             ));

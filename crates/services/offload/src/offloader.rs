@@ -77,12 +77,12 @@ impl Offloader {
     }
 
     pub(crate) fn is_finalized(&self) -> bool {
-        self.store.feature_level() >= FeatureLevel::BORDERS
+        self.store.feature_level() >= FeatureLevel::OFFLOADING
     }
 
     /// Returns whether the feature level lets the readable bodies of a damaged pack leave it, and records its damage.
     pub(crate) fn repairs_in_part(&self) -> bool {
-        self.store.feature_level() >= FeatureLevel::IDENTITIES
+        self.store.feature_level() >= FeatureLevel::PACK_REWRITES
     }
 
     /// Queries this replica's rows, which may be stale.

@@ -37,7 +37,7 @@ impl SearchService {
             let mut refresh = RefreshOptions::from(kind);
             if kind == RefreshKind::Opening {
                 refresh.held_after = self.store.sessions().earliest_other_reader(caller, known.id);
-                if self.store.feature_level() >= FeatureLevel::SAFEGUARDS {
+                if self.store.feature_level() >= FeatureLevel::PARSER_VERSIONS {
                     refresh.parser_version = PARSER_VERSION.into();
                 }
             }

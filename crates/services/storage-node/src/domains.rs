@@ -48,8 +48,8 @@ impl NodeTenants for Node {
             has_links,
             is_unconfirmed: self.backups.is_unconfirmed(),
             has_lists: self.store.feature_level() >= FeatureLevel::CONSOLE,
-            has_identities: self.store.feature_level() >= FeatureLevel::IDENTITIES,
-            keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,
+            has_identities: self.store.feature_level() >= FeatureLevel::BOUND_TARGETS,
+            keeps_borders: self.store.feature_level() >= FeatureLevel::CUSTOMER_BORDERS,
         })
     }
 
@@ -135,7 +135,7 @@ impl Node {
 
     fn has_domain_links(&self) -> bool {
         let topology = self.store.replication().known_topology();
-        self.store.feature_level() >= FeatureLevel::BORDERS
+        self.store.feature_level() >= FeatureLevel::CUSTOMER_BORDERS
             && topology.is_none_or(|known| known.has_domain_links)
     }
 

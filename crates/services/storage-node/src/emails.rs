@@ -297,7 +297,7 @@ impl Node {
     }
 
     fn check_finalized(&self) -> Result<(), StoreError> {
-        if self.store.feature_level() >= FeatureLevel::IDENTITIES {
+        if self.store.feature_level() >= FeatureLevel::JMAP {
             Ok(())
         } else {
             Err(StoreError::unavailable(

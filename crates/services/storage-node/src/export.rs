@@ -28,7 +28,7 @@ impl Node {
         });
         let stored = stored.await?;
         Ok(ImportStatus {
-            is_tracking: self.store.feature_level() >= FeatureLevel::SAFEGUARDS,
+            is_tracking: self.store.feature_level() >= FeatureLevel::TRACKED_IMPORTS,
             has_undelete: self.options.undelete.retention.is_some(),
             message_bytes_max: Some(self.options.message_bytes_max),
             ..stored

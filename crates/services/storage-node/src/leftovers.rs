@@ -49,7 +49,7 @@ impl Job for LeftoverCheck {
 
     /// The aliases are linked as soon as the upgrade is finalized.
     async fn woken(&mut self) {
-        if self.node.store.feature_level() >= FeatureLevel::IDENTITIES {
+        if self.node.store.feature_level() >= FeatureLevel::VERSION_0_2 {
             return std::future::pending().await;
         }
         self.node.until_identities().await;
@@ -109,7 +109,7 @@ impl Node {
         router: &AccountRouter,
         named: &BTreeMap<DomainName, Vec<AccountId>>,
     ) -> Result<(), StoreError> {
-        if named.is_empty() || self.store.feature_level() < FeatureLevel::IDENTITIES {
+        if named.is_empty() || self.store.feature_level() < FeatureLevel::VERSION_0_2 {
             return Ok(());
         }
         let domains = router.domain_list().await?.into_iter();

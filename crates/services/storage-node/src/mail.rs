@@ -25,8 +25,8 @@ use mailstore::name::MailboxName;
 use mailstore::policy::Guard;
 use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail};
 use mailstore::query::{
-    ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
-    MailboxTree, MessageParts, Quota,
+    ContentChunk, ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary, MailboxTree,
+    MessageParts, Quota, ReadPermit,
 };
 use mailstore::rights::{AccountAccess, Rights};
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
@@ -215,15 +215,15 @@ impl Mail for Node {
         ranges::content(self.store.clone(), scope, ranges).await
     }
 
-    async fn content_by_ticket(
+    async fn content_by_permit(
         &self,
         caller: &Caller,
         _: MailboxId,
-        ticket: ContentTicket,
+        permit: ReadPermit,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        let group = self.store.check_ticket(caller, &ticket)?;
-        ranges::content_of(self.store.clone(), (group, caller.owner), &ticket, ranges)
+        let group = self.store.check_permit(caller, &permit)?;
+        ranges::content_of(self.store.clone(), (group, caller.owner), &permit, ranges)
     }
 
     async fn sign_urlauth(&self, caller: &Caller, url: &UrlAuth) -> Result<Bytes, StoreError> {

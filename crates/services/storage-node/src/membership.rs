@@ -125,8 +125,9 @@ impl Membership {
         loop {
             self.node.authenticator.wait_for_missing_scram().await;
             let known = self.replicas.topology_cache().get();
-            if known.is_some_and(|known| !known.lacks_scram && known.feature_level >= FeatureLevel::POLICIES)
-            {
+            if known.is_some_and(|known| {
+                !known.lacks_scram && known.feature_level >= FeatureLevel::OPTIONAL_SCRAM
+            }) {
                 match self.access.submit(&Command::SetLacksScram(true)).await {
                     Ok(_) => tracing::info!(
                         "a password has no SCRAM verifier; SCRAM is no longer advertised unless `imap.announce_scram` is set"
@@ -156,7 +157,7 @@ impl Membership {
             tokio::time::sleep(RETRY_DELAY).await;
         }
         while !known.get().is_some_and(|known| known.has_domain_links) {
-            if self.replicas.feature_level() >= FeatureLevel::BORDERS
+            if self.replicas.feature_level() >= FeatureLevel::CUSTOMER_BORDERS
                 && self.replicas.leads_topology()
                 && let Err(error) = self.build_domain_links().await
             {

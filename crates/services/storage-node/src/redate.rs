@@ -41,7 +41,7 @@ impl Job for Redating {
     async fn round(&mut self) -> Round {
         let store = &self.node.store;
         let step = store.environment().clock_step();
-        if store.feature_level() < FeatureLevel::REMEDIES
+        if store.feature_level() < FeatureLevel::CLOCK_CORRECTION
             || (step.is_none() && self.started.elapsed() < FIRST_SCAN_DELAY)
         {
             return Ok(POLL_INTERVAL);

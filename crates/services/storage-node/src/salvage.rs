@@ -186,7 +186,7 @@ impl Node {
     /// # Errors
     /// If this node does not lead a group. A retry changes the first accounts again, which is harmless.
     pub(crate) async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
-        let command = if self.store.feature_level() >= FeatureLevel::IDENTITIES {
+        let command = if self.store.feature_level() >= FeatureLevel::TAKEOVERS {
             AccountCommand::Numbering(NumberingCommand::TakeOver)
         } else {
             AccountCommand::RenewUidValidity

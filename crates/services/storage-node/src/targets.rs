@@ -97,7 +97,7 @@ impl Node {
 
     /// Waits until the cluster has feature level 12.
     pub(crate) async fn until_identities(&self) {
-        while self.store.feature_level() < FeatureLevel::IDENTITIES {
+        while self.store.feature_level() < FeatureLevel::BOUND_TARGETS {
             tokio::time::sleep(LEVEL_PAUSE).await;
         }
     }

@@ -20,7 +20,7 @@ pub struct Checker {
 }
 
 /// The input of the invariant checks.
-pub struct Round<'a> {
+pub struct CheckInput<'a> {
     pub records: &'a [Record],
     pub facts: &'a Facts,
     /// The state before this round.
@@ -46,7 +46,7 @@ impl Checker {
         order.sort_by_key(|at| records.get(*at).map(|record| (record.t_invoke, record.session)));
         let sorted: Vec<Record> = order.iter().filter_map(|at| records.get(*at).cloned()).collect();
         let facts = self.replay.round(&sorted, &self.carry, &mut findings);
-        let round = Round {
+        let round = CheckInput {
             records: &sorted,
             facts: &facts,
             carry: &self.carry,

@@ -14,7 +14,7 @@ mod view;
 use std::collections::BTreeMap;
 
 use crate::carry::CarriedState;
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::names::{Accounts, Key};
 use crate::report::{Findings, Report};
 
@@ -23,7 +23,7 @@ pub type Tokens = BTreeMap<Key, String>;
 
 /// Checks all invariants on a round and returns the state to carry into the next.
 pub fn check(
-    round: &Round<'_>,
+    round: &CheckInput<'_>,
     accounts: &mut Accounts,
     findings: &mut Findings,
     report: &mut Report,

@@ -122,7 +122,7 @@ fn configure_machines(world: &mut World, options: &ClusterOptions, bucket: Optio
             && !options.has_splits
         {
             // A fixed level, so that a recorded seed still replays its upgrade when a release adds a level.
-            machine.options.feature_level = FeatureLevel::BORDERS;
+            machine.options.feature_level = FeatureLevel::CUSTOMER_BORDERS;
         }
         if has_operator && options.seed % 4 == 3 {
             machine.options.node_gone_after = NODE_GONE_AFTER;

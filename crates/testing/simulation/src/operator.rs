@@ -180,7 +180,7 @@ impl ClusterRun {
             .last_removal
             .is_none_or(|last| last.elapsed() >= REMOVAL_INTERVAL)
         {
-            let may_replace = topology.feature_level >= FeatureLevel::BORDERS;
+            let may_replace = topology.feature_level >= FeatureLevel::CUSTOMER_BORDERS;
             for (id, node) in &topology.nodes {
                 let command = match node.state {
                     // Some are pods, which ask by themselves.

@@ -108,7 +108,7 @@ macro_rules! forward {
 macro_rules! transport {
     (messages) => { Self::stream };
     (content) => { Self::stream };
-    (content_by_ticket) => { Self::stream };
+    (content_by_permit) => { Self::stream };
     (accounts) => { Self::stream };
     (offload_groups) => { Self::stream };
     (restore_share) => { Self::stream };

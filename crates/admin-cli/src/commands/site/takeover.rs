@@ -203,7 +203,7 @@ async fn ask_backup(
             .and_then(|(replica, node)| snapshot.replica(*node, *replica));
         survivor.is_some_and(|survivor| survivor.last_index < Some(*saved))
     });
-    let remedy = if snapshot.topology.feature_level < FeatureLevel::REMEDIES {
+    let remedy = if snapshot.topology.feature_level < FeatureLevel::BACKUP_FORKS {
         "Afterwards, `facteur restore` gets that mail back"
     } else if plan.lost.is_empty() {
         "The site catches up from it while it serves"

@@ -66,11 +66,11 @@ impl Reporter {
             counts.moved, counts.found
         );
         // For a single account, progress is measured in messages.
-        let (done, all) = match all {
+        let (finished, total) = match all {
             1 => (counts.moved, counts.found),
             _ => (done as u64, all as u64),
         };
-        if self.gauge.show(done, all, &line) {
+        if self.gauge.show(finished, total, &line) {
             output::print_error(&line);
         }
     }

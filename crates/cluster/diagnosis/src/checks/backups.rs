@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mailstore::ids::NodeId;
-use topology::{BackupState, Predecessor};
+use topology::{BackupState, PredecessorCluster};
 
 use crate::ClusterState;
 use crate::fix::Fix;
@@ -157,14 +157,14 @@ fn what_waits(state: &BackupState) -> String {
 fn predecessor(state: &BackupState) -> Option<Problem> {
     const IF_NEW: &str = "If this cluster replaces no lost one, run `facteur backup catch-up --give-up`.";
     let (cause, fix) = match state.predecessor.filter(|_| state.restores.is_empty())? {
-        Predecessor::Unknown => (
+        PredecessorCluster::Unknown => (
             "has yet to read its backup",
             Fix::new(
                 format!("Make the backup destination work. {IF_NEW}"),
                 "facteur config check --connect",
             ),
         ),
-        Predecessor::Found(cluster) => (
+        PredecessorCluster::Found(cluster) => (
             "has found another one in its backup",
             Fix::new(
                 format!(

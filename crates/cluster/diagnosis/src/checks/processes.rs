@@ -107,7 +107,8 @@ pub(crate) fn unchecked(cluster: &Diagnosis) -> Vec<String> {
     }
     let nodes = cluster.state.topology.nodes.values();
     let earlier = nodes.filter(|node| {
-        node.state != NodeState::Lost && (REPORTS..FeatureLevel::BORDERS).contains(&node.feature_level_max)
+        node.state != NodeState::Lost
+            && (REPORTS..FeatureLevel::CUSTOMER_BORDERS).contains(&node.feature_level_max)
     });
     let earlier = earlier
         .map(|node| node.name.as_str())

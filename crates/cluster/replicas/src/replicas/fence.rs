@@ -144,7 +144,7 @@ pub fn recorded_contradiction(disk: &dyn Disk) -> Result<Option<Contradiction>, 
 /// Disk errors.
 pub fn overrule_rollback(disk: &dyn Disk) -> Result<bool, StartError> {
     let Some(known) =
-        super::persisted_topology(disk)?.filter(|known| known.feature_level >= FeatureLevel::REMEDIES)
+        super::persisted_topology(disk)?.filter(|known| known.feature_level >= FeatureLevel::BACKUP_FORKS)
     else {
         return Ok(false);
     };

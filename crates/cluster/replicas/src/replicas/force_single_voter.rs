@@ -99,7 +99,7 @@ impl Replicas {
                 self.persist_topology(&topology).await?;
                 topology = self.reinstate(topology, this).await?;
             }
-            if topology.feature_level >= FeatureLevel::IDENTITIES {
+            if topology.feature_level >= FeatureLevel::TAKEOVERS {
                 self.inner.formats.raise(topology.feature_level);
                 topology = self.commit_forced(&Command::TakeOver(takeover)).await?;
             }
@@ -173,7 +173,7 @@ impl Replicas {
         let epoch = initial.epoch;
         let bootstrapped = self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
         // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase. A takeover raises it at once.
-        if bootstrapped.feature_level >= FeatureLevel::IDENTITIES {
+        if bootstrapped.feature_level >= FeatureLevel::TAKEOVERS {
             Ok(bootstrapped)
         } else {
             self.raise_epoch_above(epoch).await.map_err(failed)

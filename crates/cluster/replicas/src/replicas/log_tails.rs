@@ -208,7 +208,7 @@ impl Replicas {
                 .inner
                 .known
                 .get()
-                .is_some_and(|known| known.feature_level >= FeatureLevel::REMEDIES)
+                .is_some_and(|known| known.feature_level >= FeatureLevel::BACKUP_FORKS)
             {
                 let fork = Fork::Uncompared(self.placement().this);
                 let forks = self.mail_groups_here().into_iter().map(|group| (group, fork));
@@ -222,7 +222,7 @@ impl Replicas {
                     .inner
                     .known
                     .get()
-                    .is_some_and(|known| known.feature_level >= FeatureLevel::RECOVERY)
+                    .is_some_and(|known| known.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP)
                 {
                     self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable))
                         .await?;

@@ -21,13 +21,13 @@ const LAG_TIME_MAX: Duration = Duration::from_secs(1);
 /// An upload to the followers that have kept up.
 pub(super) struct Fanout {
     group: GroupId,
-    lanes: Vec<Lane>,
+    uploads: Vec<FollowerUpload>,
     needs: AckRequirements,
     lag_budget: Duration,
 }
 
 /// The upload to one follower.
-struct Lane {
+struct FollowerUpload {
     replica: ReplicaId,
     follower: Follower,
     waiting: VecDeque<Piece>,
@@ -41,14 +41,14 @@ enum Follower {
 
 impl Fanout {
     pub(super) fn begin(followers: &Followers, group: GroupId, size: u64) -> Self {
-        let lanes = followers.peers.iter().map(|(replica, peer)| Lane {
+        let uploads = followers.peers.iter().map(|(replica, peer)| FollowerUpload {
             replica: *replica,
             follower: Follower::Ready(peer.push(group, size)),
             waiting: VecDeque::new(),
         });
         Self {
             group,
-            lanes: lanes.collect(),
+            uploads: uploads.collect(),
             needs: followers.needs.clone(),
             lag_budget: LAG_TIME_MAX,
         }
@@ -62,22 +62,22 @@ impl Fanout {
     /// Sends bytes, and waits until enough followers have accepted everything so far. A follower that lags too far is
     /// dropped and gets the blob through repair.
     pub(super) async fn push(&mut self, data: &Piece) -> Result<(), StoreError> {
-        for lane in &mut self.lanes {
-            lane.waiting.push_back(data.clone());
+        for upload in &mut self.uploads {
+            upload.waiting.push_back(data.clone());
         }
         self.wait_for_quorum().await?;
-        if self.lanes.iter().any(Lane::lags) {
+        if self.uploads.iter().any(FollowerUpload::lags) {
             let began = Instant::now();
-            let all = join_all(self.lanes.iter_mut().map(Lane::catch_up));
+            let all = join_all(self.uploads.iter_mut().map(FollowerUpload::catch_up));
             // Only the resulting lag matters.
             let _ = tokio::time::timeout(self.lag_budget, all).await;
             self.lag_budget = self.lag_budget.saturating_sub(began.elapsed());
         }
         let group = self.group.0;
-        self.lanes.retain(|lane| {
-            let keeps_up = !lane.lags() && !matches!(lane.follower, Follower::Failed);
+        self.uploads.retain(|upload| {
+            let keeps_up = !upload.lags() && !matches!(upload.follower, Follower::Failed);
             if !keeps_up {
-                tracing::warn!(group, replica = %lane.replica, "dropping a slow or failed follower from an upload");
+                tracing::warn!(group, replica = %upload.replica, "dropping a slow or failed follower from an upload");
             }
             keeps_up
         });
@@ -85,9 +85,9 @@ impl Fanout {
     }
 
     async fn wait_for_quorum(&mut self) -> Result<(), StoreError> {
-        let lanes = self.lanes.iter_mut();
-        let mut taking: FuturesUnordered<_> = lanes
-            .map(|lane| async { lane.catch_up().await.map(|()| lane.replica) })
+        let uploads = self.uploads.iter_mut();
+        let mut taking: FuturesUnordered<_> = uploads
+            .map(|upload| async { upload.catch_up().await.map(|()| upload.replica) })
             .collect();
         let mut acked_by = BTreeSet::new();
         let mut failures = Vec::new();
@@ -108,8 +108,8 @@ impl Fanout {
         self,
         blob: BlobId,
     ) -> FuturesUnordered<impl Future<Output = Result<ReplicaId, StoreError>>> {
-        let lanes = self.lanes.into_iter();
-        lanes.map(|lane| lane.finish(blob)).collect()
+        let uploads = self.uploads.into_iter();
+        uploads.map(|upload| upload.finish(blob)).collect()
     }
 }
 
@@ -122,7 +122,7 @@ pub(super) fn no_quorum(failures: &[StoreError]) -> StoreError {
     }
 }
 
-impl Lane {
+impl FollowerUpload {
     fn lags(&self) -> bool {
         self.waiting.iter().map(|piece| piece.raw().len()).sum::<usize>() > LAG_BYTES_MAX
     }

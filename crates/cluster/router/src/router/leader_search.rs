@@ -20,12 +20,12 @@ pub(super) struct LeaderSearch<'a> {
     destination: Destination,
     /// Whether an earlier request may have taken effect.
     is_uncertain: bool,
-    /// The round in progress, except while its request is in flight.
-    round: Option<Round>,
+    /// The pass in progress, except while its request is in flight.
+    pass: Option<SearchPass>,
 }
 
 /// One pass over the replicas of a group.
-struct Round {
+struct SearchPass {
     group: GroupId,
     gate: GroupGate,
     place: Option<Place>,
@@ -39,7 +39,7 @@ struct Round {
 pub(super) struct Request {
     node: String,
     admitted: Admitted,
-    round: Round,
+    pass: SearchPass,
 }
 
 /// The node to ask, and the request that it has admitted.
@@ -52,11 +52,11 @@ impl<'a> LeaderSearch<'a> {
             attempts,
             destination,
             is_uncertain: false,
-            round: None,
+            pass: None,
         }
     }
 
-    /// Returns the next node to ask, after a pause if a whole round has failed.
+    /// Returns the next node to ask, after a pause if a whole pass has failed.
     ///
     /// # Errors
     /// Why no leader has served the call in time.
@@ -64,27 +64,27 @@ impl<'a> LeaderSearch<'a> {
         Box::pin(async move {
             let router = self.router;
             loop {
-                let mut round = match self.round.take() {
-                    Some(round) => round,
-                    None => self.begin_round().await?,
+                let mut pass = match self.pass.take() {
+                    Some(pass) => pass,
+                    None => self.begin_pass().await?,
                 };
-                while let Some(name) = round.candidates.pop() {
-                    round.asked.push(name.clone());
+                while let Some(name) = pass.candidates.pop() {
+                    pass.asked.push(name.clone());
                     let Some((node, limiter)) = router.node(&name).zip(router.limiter(&name)) else {
                         continue;
                     };
-                    name_destination(&name, round.group);
+                    name_destination(&name, pass.group);
                     let admitted = limiter
                         .admit(self.attempts, || router.inner.links.to(&name))
                         .await;
                     let request = Request {
                         admitted: admitted.map_err(|error| final_error(error, self.is_uncertain))?,
                         node: name,
-                        round,
+                        pass,
                     };
                     return Ok((node, request));
                 }
-                self.end_round(round).await?;
+                self.end_pass(pass).await?;
             }
         })
     }
@@ -95,18 +95,11 @@ impl<'a> LeaderSearch<'a> {
     }
 
     /// Records the leader that has served the call.
-    pub(super) fn succeeded(
-        &self,
-        Request {
-            node,
-            admitted,
-            round,
-        }: Request,
-    ) {
+    pub(super) fn succeeded(&self, Request { node, admitted, pass }: Request) {
         admitted.finish(None);
         self.router.note_response(&node, None);
-        self.router.remember(round.group, node);
-        self.note_answer(&round);
+        self.router.remember(pass.group, node);
+        self.note_answer(&pass);
     }
 
     /// Records the failure of a request.
@@ -117,46 +110,46 @@ impl<'a> LeaderSearch<'a> {
         let Request {
             node,
             admitted,
-            mut round,
+            mut pass,
         } = request;
-        let group = round.group;
+        let group = pass.group;
         admitted.finish(Some(&error));
         self.router.note_response(&node, Some(&error));
         match error {
             StoreError::NotLeader { hint } => {
                 // The leader may be on a node that has just joined the group.
-                let untried_leader = hint.as_ref().filter(|leader| !round.asked.contains(leader));
-                round.candidates.extend(untried_leader.cloned());
-                self.router.follow(group, &node, hint, &mut round.candidates);
+                let untried_leader = hint.as_ref().filter(|leader| !pass.asked.contains(leader));
+                pass.candidates.extend(untried_leader.cloned());
+                self.router.follow(group, &node, hint, &mut pass.candidates);
             }
-            // The next round begins at once, in the slot's new group.
+            // The next pass begins at once, in the slot's new group.
             error if self.router.redirect(self.destination, &error) => return Ok(()),
             StoreError::Overloaded if self.attempts.login_step.is_some() => return Err(error),
             error if error.is_retryable() => {
                 tracing::debug!(group = group.0, %node, %error, "call failed; retrying");
                 self.is_uncertain |= may_have_taken_effect(&error);
                 self.router.forget(group, &node);
-                round.failures.push((node, error));
+                pass.failures.push((node, error));
             }
             error => {
-                self.note_answer(&round);
+                self.note_answer(&pass);
                 return Err(final_error(error, self.is_uncertain));
             }
         }
-        self.round = Some(round);
+        self.pass = Some(pass);
         Ok(())
     }
 
-    fn note_answer(&self, round: &Round) {
+    fn note_answer(&self, pass: &SearchPass) {
         if self.attempts.needs_quorum {
-            round.gate.mark_up(round.group);
+            pass.gate.mark_up(pass.group);
         }
     }
 
-    async fn begin_round(&mut self) -> Result<Round, StoreError> {
+    async fn begin_pass(&mut self) -> Result<SearchPass, StoreError> {
         let group = self.router.group_at(self.destination);
         let gate = self.router.inner.gates.of(group);
-        Ok(Round {
+        Ok(SearchPass {
             group,
             place: self.router.take_place(&gate, self.attempts).await?,
             gate,
@@ -166,16 +159,16 @@ impl<'a> LeaderSearch<'a> {
         })
     }
 
-    /// Waits for the next round, after one that has found no leader.
-    async fn end_round(&mut self, round: Round) -> Result<(), StoreError> {
-        let Round {
+    /// Waits for the next pass, after one that has found no leader.
+    async fn end_pass(&mut self, pass: SearchPass) -> Result<(), StoreError> {
+        let SearchPass {
             group,
             gate,
             place,
             asked,
             failures,
             ..
-        } = round;
+        } = pass;
         let cause = group_unavailable(group, &failures);
         let silent = failures.iter().filter(|(_, error)| is_no_response(error));
         let lacks_majority = silent.count() * 2 > asked.len();
@@ -202,7 +195,7 @@ impl<'a> LeaderSearch<'a> {
 }
 
 impl Router {
-    /// Waits until a subscription may make a round. Other calls need no place.
+    /// Waits until a subscription may make a pass. Other calls need no place.
     async fn take_place(&self, gate: &GroupGate, attempts: &Attempts) -> Result<Option<Place>, StoreError> {
         let Some(kind) = attempts.subscription else {
             return Ok(None);
@@ -211,7 +204,7 @@ impl Router {
         entered.await.map(Some)
     }
 
-    /// Backs off after a failed round. While the group is down, a call skips the rounds that another has just made.
+    /// Backs off after a failed pass. While the group is down, a call skips the passes that another has just made.
     async fn await_turn(&self, gate: &GroupGate, attempts: &mut Attempts) -> Result<(), StoreError> {
         loop {
             let shortest_pause = attempts.backoff() / 2;

@@ -41,9 +41,9 @@ pub(super) struct FakeNode {
     lost_one: AtomicBool,
     /// The epoch and group to which its slots have moved.
     pub(super) moved: Mutex<Option<(u64, GroupId)>>,
-    /// The delay and the result of a read by ticket; `None` if the content is missing.
+    /// The delay and the result of a read by permit; `None` if the content is missing.
     pub(super) content: Mutex<(Duration, Option<Vec<ContentChunk>>)>,
-    /// The number of reads by ticket, and the ranges of the last one.
+    /// The number of reads by permit, and the ranges of the last one.
     pub(super) asked: Mutex<(usize, Vec<ContentRange>)>,
     /// The request ids of the proposals received.
     pub(super) requests: Mutex<Vec<Option<RequestId>>>,
@@ -219,11 +219,11 @@ mailstore::mail_calls!(
             Err(Rejection::NoSuchAccount.into())
         }
 
-        async fn content_by_ticket(
+        async fn content_by_permit(
             &self,
             _: &Caller,
             _: MailboxId,
-            _: ContentTicket,
+            _: ReadPermit,
             ranges: Vec<ContentRange>,
         ) -> Answer<BoxStream<Answer<ContentChunk>>> {
             self.if_up(|| ())?;

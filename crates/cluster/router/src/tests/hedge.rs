@@ -8,7 +8,7 @@ use futures::TryStreamExt;
 use mailstore::StoreError;
 use mailstore::ids::{MailboxId, Uid};
 use mailstore::ports::Mail;
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
+use mailstore::query::{ContentChunk, ContentRange, ReadPermit};
 use testkit::RecordedMetrics;
 
 use super::durations::durations;
@@ -48,10 +48,10 @@ async fn read(nodes: &[&Arc<FakeNode>]) -> (Result<Vec<u8>, StoreError>, Duratio
     read_by(&near(nodes)).await
 }
 
-/// Reads by ticket, and returns the result and the elapsed time.
+/// Reads by permit, and returns the result and the elapsed time.
 async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
     let caller = caller_in(ID);
-    let ticket = ContentTicket {
+    let permit = ReadPermit {
         signed: Bytes::new(),
         messages: Vec::new(),
         accepts_packed: false,
@@ -64,7 +64,7 @@ async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
     };
     let begun = tokio::time::Instant::now();
     let read = async {
-        let chunks = router.content_by_ticket(&caller, MailboxId(1), ticket, vec![range]);
+        let chunks = router.content_by_permit(&caller, MailboxId(1), permit, vec![range]);
         let chunks: Vec<_> = chunks.await?.try_collect().await?;
         Ok(chunks.iter().flat_map(|chunk| chunk.bytes.to_vec()).collect())
     };

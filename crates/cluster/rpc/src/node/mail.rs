@@ -12,8 +12,8 @@ use mailstore::ids::{MailboxId, ModSeq, RequestId};
 use mailstore::name::MailboxName;
 use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail};
 use mailstore::query::{
-    ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
-    MailboxTree, MessageParts, Quota, TicketMessage,
+    ContentChunk, ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary, MailboxTree,
+    MessageParts, PermittedMessage, Quota, ReadPermit,
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
@@ -56,9 +56,9 @@ calls! {
     fn content(caller: &Caller, mailbox: MailboxId, ranges: Vec<ContentRange>)
         -> BoxStream<Result<ContentChunk, StoreError>> as Items
         = mail::CONTENT(ContentRequest { caller, mailbox, ranges => encoded_ranges }) for Session via bulk;
-    fn content_by_ticket(caller: &Caller, mailbox: MailboxId, ticket: ContentTicket, ranges: Vec<ContentRange>)
+    fn content_by_permit(caller: &Caller, mailbox: MailboxId, permit: ReadPermit, ranges: Vec<ContentRange>)
         -> BoxStream<Result<ContentChunk, StoreError>> as Items
-        = mail::CONTENT_BY_TICKET((caller, mailbox, ticket, ranges)) for Session via bulk;
+        = mail::CONTENT_BY_TICKET((caller, mailbox, permit, ranges)) for Session via bulk;
     fn sign_urlauth(caller: &Caller, url: &UrlAuth) -> Bytes
         = mail::SIGN_LINK(SignLinkRequest { caller, url => encoded_link }) for Session via requests;
     // The summary of a message may be large.
@@ -186,7 +186,7 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
 }
 
 messages! {
-    TicketMessage => TicketMessage { uid, blob, size };
+    PermittedMessage => TicketMessage { uid, blob, size };
     (Claim, SmallRead) [(caller, SmallRead { mailbox, since, messages })]
         => SmallReadRequest { caller, mailbox => encoded_mailbox, since, messages as OrDefault };
     WantedMessages => WantedMessages { uids => encoded_uids, parts => encoded_parts, offset, length, content_bytes_max };
@@ -200,13 +200,13 @@ wrappers! {
     TransferredResponse { encoded_state: Option<Bytes> };
 }
 
-/// The mailbox is not sent, because a ticket identifies content regardless of it.
-impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ContentTicket, Vec<ContentRange>) {
+/// The mailbox is not sent, because a permit identifies content regardless of it.
+impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ReadPermit, Vec<ContentRange>) {
     fn into_wire(self) -> proto::TicketContentRequest {
         let (
             caller,
             _,
-            ContentTicket {
+            ReadPermit {
                 signed,
                 messages,
                 accepts_packed,
@@ -222,7 +222,7 @@ impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ContentTicket, Vec
         Ok((
             caller,
             MailboxId(0),
-            ContentTicket {
+            ReadPermit {
                 signed,
                 messages,
                 accepts_packed,

@@ -37,8 +37,8 @@ impl TryFrom<proto::MailboxRef> for MailboxRef {
 
 messages! {
     MailboxSummary => MailboxGlance { mailbox as Required, first_unseen };
-    MessageParts => MessageParts { summary, ticket, uidl };
-    FetchedMessage => MessageAnswer { record as Required, summary, ticket, uidl as Optional };
+    MessageParts => MessageParts { summary, permit => ticket, uidl };
+    FetchedMessage => MessageAnswer { record as Required, summary, permit => ticket, uidl as Optional };
     ContentRange => ContentRange { uid, offset, length };
     ContentChunk => ContentChunk { range, bytes, last, missing, unpacked_size };
 }

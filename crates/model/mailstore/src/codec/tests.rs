@@ -128,13 +128,13 @@ proptest! {
         uidl in option::of(imports::uidl()),
         ranges in vec((any_of::uid(), any::<u32>(), any::<u32>()), 0..4),
         (range, bytes, last, missing) in (any::<u32>(), any_of::bytes(), any::<bool>(), any::<bool>()),
-        (summary, ticket, wants_uidl) in any::<(bool, bool, bool)>(),
+        (summary, permit, wants_uidl) in any::<(bool, bool, bool)>(),
     ) {
         let answers: Vec<_> = records
             .into_iter()
-            .map(|(record, summary, ticket)| {
+            .map(|(record, summary, permit)| {
                 let uidl = uidl.clone();
-                query::FetchedMessage { record, summary, ticket, uidl }
+                query::FetchedMessage { record, summary, permit, uidl }
             })
             .collect();
         let ranges: Vec<_> = ranges
@@ -145,7 +145,7 @@ proptest! {
         check(&ranges, |ranges| encode_content_ranges(ranges), decode_content_ranges);
         let chunk = query::ContentChunk { range, bytes, last, missing, unpacked_size: last.then_some(range) };
         check(&chunk, encode_content_chunk, decode_content_chunk);
-        let parts = query::MessageParts { summary, ticket, uidl: wants_uidl };
+        let parts = query::MessageParts { summary, permit, uidl: wants_uidl };
         check(&parts, encode_message_parts, decode_message_parts);
     }
 
@@ -153,10 +153,10 @@ proptest! {
     fn urlauth_urls_round_trip(
         link in any_of::link(),
         (mailbox, record) in (any_of::mailbox_id(), any_of::record()),
-        (summary, ticket) in (option::of(any_of::bytes()), option::of(any_of::bytes())),
+        (summary, permit) in (option::of(any_of::bytes()), option::of(any_of::bytes())),
     ) {
         check(&link, encode_urlauth, decode_urlauth);
-        let message = query::FetchedMessage { record, summary, ticket, uidl: None };
+        let message = query::FetchedMessage { record, summary, permit, uidl: None };
         check(&UrlAuthMessage { mailbox, message }, encode_urlauth_message, decode_urlauth_message);
     }
 

@@ -16,8 +16,8 @@ pub use crate::filter::{FilterProgram, FilterResult};
 pub use crate::ids::{MailboxId, ModSeq, RequestId};
 pub use crate::name::MailboxName;
 pub use crate::query::{
-    ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
-    MailboxTree, MessageParts, Quota,
+    ContentChunk, ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary, MailboxTree,
+    MessageParts, Quota, ReadPermit,
 };
 pub use crate::reply::Reply;
 pub use crate::rights::AccountAccess;
@@ -139,16 +139,16 @@ port! {
             ranges: Vec<ContentRange>,
         ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError>;
 
-        /// Like [`content`](Self::content), but from any replica that has it, authorised by a ticket returned with the
+        /// Like [`content`](Self::content), but from any replica that has it, authorised by a permit returned with the
         /// messages.
         ///
         /// # Errors
-        /// As [`content`](Self::content). A single node also fails if it lacks the content or cannot verify the ticket.
-        async fn content_by_ticket(
+        /// As [`content`](Self::content). A single node also fails if it lacks the content or cannot verify the permit.
+        async fn content_by_permit(
             &self,
             caller: &Caller,
             mailbox: MailboxId,
-            ticket: ContentTicket,
+            permit: ReadPermit,
             ranges: Vec<ContentRange>,
         ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError>;
 

@@ -8,7 +8,7 @@ use mailstore::{AccountId, ClusterId, GroupId, NodeId, Takeover};
 
 use super::proto::backup_step::Step;
 use super::{DecodeError, proto};
-use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, Predecessor};
+use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, PredecessorCluster};
 use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
 
 const INVALID: DecodeError = DecodeError::Field("backup state");
@@ -29,8 +29,8 @@ pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
         job: (state.job != CatchUpJob::default()).then(|| write_job(state.job)),
         awaited: (state.awaited != Awaited::default()).then(|| write_awaited(&state.awaited)),
         predecessor: state.predecessor.map(|predecessor| match predecessor {
-            Predecessor::Unknown => Bytes::new(),
-            Predecessor::Found(cluster) => write_cluster(&cluster),
+            PredecessorCluster::Unknown => Bytes::new(),
+            PredecessorCluster::Found(cluster) => write_cluster(&cluster),
         }),
         restored_mail_until: state.restored_mail_until.map_or(0, |time| time.0),
     })
@@ -50,10 +50,9 @@ pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError
         is_unforced: wire.is_unforced,
         job: wire.job.map(read_job).unwrap_or_default(),
         awaited: wire.awaited.as_ref().map(read_awaited).unwrap_or_default(),
-        predecessor: wire
-            .predecessor
-            .as_ref()
-            .map(|cluster| read_cluster(cluster).map_or(Predecessor::Unknown, Predecessor::Found)),
+        predecessor: wire.predecessor.as_ref().map(|cluster| {
+            read_cluster(cluster).map_or(PredecessorCluster::Unknown, PredecessorCluster::Found)
+        }),
         restored_mail_until: (wire.restored_mail_until > 0).then_some(Timestamp(wire.restored_mail_until)),
     })
 }

@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 use super::account_view::{AccountView, Names};
 use super::annotations::Annotations;
 use super::watch_hub::{RESUME_WAIT, Stores, any_live};
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::connection::location::MailboxKey;
 use crate::connection::visible::VisibleMailboxes;
 
@@ -94,7 +94,7 @@ impl AccountHub {
     pub(crate) fn watch(
         &self,
         tasks: &TaskTracker,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         scope: Scope,
     ) -> AccountSubscription {
         let account = store.account();
@@ -122,7 +122,7 @@ impl AccountHub {
 }
 
 impl Shared {
-    fn start(tasks: &TaskTracker, store: &Arc<AccountStore>, scope: Scope) -> Arc<Self> {
+    fn start(tasks: &TaskTracker, store: &Arc<AccountHandle>, scope: Scope) -> Arc<Self> {
         let (refreshes, _) = watch::channel(Refresh::default());
         let (requested, requests) = watch::channel(0);
         let stores = Stores::new(store);
@@ -234,7 +234,7 @@ impl Pump {
     }
 
     /// Subscribes to hints, then does a full refresh to catch changes made while no watch was active.
-    async fn begin(&mut self, store: Arc<AccountStore>) -> Option<(BoxStream<Event>, OtherAccounts)> {
+    async fn begin(&mut self, store: Arc<AccountHandle>) -> Option<(BoxStream<Event>, OtherAccounts)> {
         let events = store.watch(None).await;
         let wanted = events.is_ok() || self.requests.has_changed().unwrap_or_default();
         if !wanted || !self.refresh_all(&store).await {
@@ -297,7 +297,7 @@ impl Pump {
     }
 
     /// Fetches the whole tree and returns whether that succeeded.
-    async fn refresh_all(&mut self, store: &Arc<AccountStore>) -> bool {
+    async fn refresh_all(&mut self, store: &Arc<AccountHandle>) -> bool {
         let completed = *self.requests.borrow_and_update();
         let view = self.view(store).await.map(Arc::new);
         let succeeded = view.is_ok();
@@ -308,7 +308,7 @@ impl Pump {
         succeeded
     }
 
-    async fn view(&self, store: &Arc<AccountStore>) -> Result<AccountView, StoreError> {
+    async fn view(&self, store: &Arc<AccountHandle>) -> Result<AccountView, StoreError> {
         // Read before the tree, so that no annotation counts as known while its mailbox is missing from the tree.
         let annotations = if self.scope.annotations {
             Annotations::load(store).await?
@@ -331,7 +331,7 @@ impl Pump {
     async fn refresh_mailboxes(
         &self,
         mailboxes: &BTreeSet<MailboxKey>,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
     ) -> Result<bool, StoreError> {
         let Some(Ok(known)) = self.refreshes.borrow().view.clone() else {
             return Ok(false);
@@ -397,7 +397,7 @@ impl HintBatch {
 
 impl OtherAccounts {
     /// Watches these accounts. A watch that fails to start is retried after a delay.
-    async fn watch(store: &Arc<AccountStore>, sharers: BTreeSet<AccountId>) -> Self {
+    async fn watch(store: &Arc<AccountHandle>, sharers: BTreeSet<AccountId>) -> Self {
         let watches = sharers.iter().map(|account| {
             let store = store.for_account(*account);
             async move { tokio::time::timeout(OTHERS_WATCH_TIMEOUT, store.watch(None)).await }

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
 use mailstore::{MailboxId, StoreError};
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 
 /// A mailbox's special use (RFC 6154 §4). This entry is stored differently from the others.
 pub(crate) const SPECIAL_USE: &str = "/private/specialuse";
@@ -35,7 +35,7 @@ impl Fingerprint {
 
 impl Annotations {
     /// Fetches all annotations from the storage.
-    pub(crate) async fn load(store: &AccountStore) -> Result<Self, StoreError> {
+    pub(crate) async fn load(store: &AccountHandle) -> Result<Self, StoreError> {
         let mut all = Self::default();
         for scope in [AnnotationScope::Server, AnnotationScope::Mailboxes] {
             let query = AnnotationQuery {

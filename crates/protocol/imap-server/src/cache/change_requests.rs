@@ -8,7 +8,7 @@ use mailstore::query::{MailboxChanges, MailboxRef};
 use mailstore::{MailboxId, ModSeq, StoreError};
 use parking_lot::Mutex;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 
 /// Maximum number of messages in a response that is cached for later callers.
 const KEPT_MESSAGES_MAX: usize = 1024;
@@ -31,7 +31,7 @@ impl ChangeRequests {
     /// Fetches the mailbox's changes, or joins an identical request that was sent after at least `hints` hints.
     pub(crate) async fn fetch(
         &self,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         mailbox: MailboxId,
         since: ModSeq,
         hints: u64,
@@ -49,7 +49,7 @@ impl ChangeRequests {
 
     fn join(
         &self,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         mailbox: MailboxId,
         since: ModSeq,
         hints: u64,

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
 use super::snapshot::Snapshot;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 
 /// Maximum number of cached name-to-id mappings. They let a repeated SELECT find its view with one request.
 const NAMES_MAX: usize = 64 * 1024;
@@ -64,7 +64,7 @@ impl ViewCache {
     /// Returns the mailbox's current state, fetching only the changes if a view is cached.
     pub(crate) async fn refresh(
         &self,
-        store: &AccountStore,
+        store: &AccountHandle,
         mailbox: MailboxId,
     ) -> Result<Arc<Snapshot>, StoreError> {
         let base = self.peek(store.account(), mailbox);
@@ -74,7 +74,7 @@ impl ViewCache {
     /// Like [`refresh`](Self::refresh), for a mailbox given by name. It needs no request if its messages have just been `read`.
     pub(crate) async fn open(
         &self,
-        store: &AccountStore,
+        store: &AccountHandle,
         name: &MailboxName,
         read: Option<MailboxChanges>,
     ) -> Result<Arc<Snapshot>, StoreError> {
@@ -142,7 +142,7 @@ impl ViewCache {
 
     async fn load(
         &self,
-        store: &AccountStore,
+        store: &AccountHandle,
         mailbox: MailboxRef,
         base: Option<Arc<Snapshot>>,
     ) -> Result<Arc<Snapshot>, StoreError> {

@@ -13,7 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::change_requests::ChangeRequests;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::connection::location::MailboxKey;
 
 /// Delay before a lost watch is restarted. An idling session sees changes at most this long after the storage recovers
@@ -26,7 +26,7 @@ type Watches = Arc<Mutex<HashMap<Key, Weak<Shared>>>>;
 
 /// Sessions on whose behalf the watch can be started; any live one will do.
 #[derive(Clone)]
-pub(super) struct Stores(Arc<Mutex<Vec<Weak<AccountStore>>>>);
+pub(super) struct Stores(Arc<Mutex<Vec<Weak<AccountHandle>>>>);
 
 /// Watches by mailbox.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl WatchHub {
     pub(crate) fn watch(
         &self,
         tasks: &TaskTracker,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         mailbox: MailboxId,
     ) -> MailboxSubscription {
         let key = (store.user(), (store.account(), mailbox));
@@ -85,7 +85,7 @@ impl WatchHub {
 }
 
 impl Shared {
-    fn start(tasks: &TaskTracker, store: &Arc<AccountStore>, mailbox: MailboxId) -> Arc<Self> {
+    fn start(tasks: &TaskTracker, store: &Arc<AccountHandle>, mailbox: MailboxId) -> Arc<Self> {
         let (hints, _) = watch::channel(0);
         let stores = Stores::new(store);
         let stop = CancellationToken::new();
@@ -102,11 +102,11 @@ impl Shared {
 }
 
 impl Stores {
-    pub(super) fn new(store: &Arc<AccountStore>) -> Self {
+    pub(super) fn new(store: &Arc<AccountHandle>) -> Self {
         Self(Arc::new(Mutex::new(vec![Arc::downgrade(store)])))
     }
 
-    pub(super) fn join(&self, store: &Arc<AccountStore>) {
+    pub(super) fn join(&self, store: &Arc<AccountHandle>) {
         let mut stores = self.0.lock();
         stores.retain(|known| known.strong_count() > 0);
         stores.push(Arc::downgrade(store));
@@ -117,7 +117,7 @@ impl MailboxSubscription {
     /// Returns the changes since `since`, covering at least the last hint that the session waited for.
     pub(crate) async fn fetch(
         &self,
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         since: ModSeq,
     ) -> Result<Arc<MailboxChanges>, StoreError> {
         let (_, (_, mailbox)) = self.key;
@@ -174,7 +174,7 @@ async fn pump(hints: watch::Sender<u64>, stores: Stores, mailbox: MailboxId) {
 }
 
 /// Returns the store of a live session.
-pub(super) fn any_live(stores: &Stores) -> Option<Arc<AccountStore>> {
+pub(super) fn any_live(stores: &Stores) -> Option<Arc<AccountHandle>> {
     let mut stores = stores.0.lock();
     // Rotate, so that the next attempt uses another session in case this one's token caused the failure.
     let length = stores.len();

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::limit;
 use super::message_set::Messages;
 use super::search::{self, ExtendedResponse, SearchMatches, SearchRequest};
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::connection::location::{MailboxKey, MailboxLocation, is_below, shared_namespaces};
@@ -161,7 +161,7 @@ struct SearchScope<'a> {
 struct Target {
     /// Named as the user sees it.
     mailbox: Mailbox,
-    store: Arc<AccountStore>,
+    store: Arc<AccountHandle>,
     is_selected: bool,
 }
 

@@ -10,7 +10,7 @@ use mailstore::ports::{Login, LoginFailure};
 use mailstore::{StoreError, UidSet};
 use sasl::Mechanism;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{Code, CommandResult, Completion, Disconnect, Failure};
 use crate::connection::Connection;
 use crate::connection::passthrough::PassthroughSession;
@@ -90,7 +90,7 @@ pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Fai
 
 /// Enters the authenticated state. The response carries the post-login capabilities.
 fn accept(connection: &mut Connection, session: StorageSession, permit: AdmissionPermit) -> Completion {
-    let store = Arc::new(AccountStore::new(Arc::clone(&connection.services), session));
+    let store = Arc::new(AccountHandle::new(Arc::clone(&connection.services), session));
     connection.session.login = Some(LoggedIn {
         selected_store: Arc::clone(&store),
         selected_level: None,

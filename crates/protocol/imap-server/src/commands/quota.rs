@@ -10,7 +10,7 @@ use mailstore::query::Quota;
 use mailstore::rights::Rights;
 use mailstore::{Rejection, StoreError};
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::connection::location::MailboxLocation;
@@ -38,7 +38,7 @@ pub(super) async fn get_quota(connection: &mut Connection, root: &[u8]) -> Comma
 }
 
 /// Returns a quota root's account, if the user may see it. Another user's root requires the read right.
-async fn account_of(connection: &Connection, root: &str) -> Result<Option<Arc<AccountStore>>, Failure> {
+async fn account_of(connection: &Connection, root: &str) -> Result<Option<Arc<AccountHandle>>, Failure> {
     if root == ROOT {
         return Ok(Some(connection.own_store()?));
     }
@@ -160,7 +160,7 @@ fn requested(list: &[(Atom, u64)]) -> Result<QuotaLimits, Failure> {
 }
 
 /// Lists the limited resources; the others are omitted (RFC 9208 §4.2.1).
-fn usages(store: &AccountStore, quota: &Quota) -> Vec<QuotaUsage> {
+fn usages(store: &AccountHandle, quota: &Quota) -> Vec<QuotaUsage> {
     let mut usages = of_messages(quota);
     // Storage nodes of the first release do not report the mailbox count.
     if store.services().has_new_storage() {

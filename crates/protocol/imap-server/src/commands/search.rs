@@ -23,7 +23,7 @@ use mailstore::{MailboxId, StoreError, UidSet};
 
 use super::limit::{self, Cut};
 use super::message_set::Messages;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::convert;
@@ -220,7 +220,7 @@ async fn find(connection: &mut Connection, searching: &mut SearchRequest) -> Res
 /// Queries the storage for the matches and the MODSEQ to report: that of the messages which MIN, MAX and PARTIAL select
 /// if the client requests nothing else, otherwise that of all matches (RFC 4731 §3.2).
 pub(super) async fn query(
-    store: &AccountStore,
+    store: &AccountHandle,
     mailbox: MailboxId,
     program: &SearchProgram,
     search: &Search,

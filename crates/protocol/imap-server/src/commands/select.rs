@@ -13,7 +13,7 @@ use mailstore::small_read::{SmallRead, SmallResponse, WantedMessages};
 use mailstore::{Uid, UidSet};
 
 use super::names;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::cache::snapshot::Snapshot;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
@@ -78,7 +78,7 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
 }
 
 /// Reads a mailbox that has no view: the state of all messages if they are few, and otherwise its summary.
-async fn first_read(store: &AccountStore, location: &MailboxLocation) -> Result<SmallResponse, Failure> {
+async fn first_read(store: &AccountHandle, location: &MailboxLocation) -> Result<SmallResponse, Failure> {
     let read = SmallRead {
         mailbox: MailboxRef::Name(location.name.clone()),
         since: mailstore::ModSeq::ZERO,
@@ -161,7 +161,7 @@ pub(super) fn deselect(connection: &mut Connection) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn recent(store: &Arc<AccountStore>, snapshot: &Snapshot, access: Access) -> UidSet {
+async fn recent(store: &Arc<AccountHandle>, snapshot: &Snapshot, access: Access) -> UidSet {
     let mailbox = snapshot.mailbox();
     let (Some(first), Some(last)) = (mailbox.first_recent_uid, snapshot.sequence().last_uid()) else {
         return UidSet::new();
@@ -187,7 +187,7 @@ struct Opened {
 
 impl Opened {
     /// Appends the responses that describe the mailbox.
-    fn describe(&self, connection: &mut Connection, store: &AccountStore, mailbox: &Mailbox) {
+    fn describe(&self, connection: &mut Connection, store: &AccountHandle, mailbox: &Mailbox) {
         let enabled = connection.session.enabled;
         let out = connection.out();
         report::encode_flag_list(&mailbox.keywords, self.access, self.is_at_keyword_limit, out);
@@ -224,7 +224,7 @@ impl Opened {
 }
 
 /// Sends URLMECH (RFC 4467 §8) to the mailbox's owner, who alone may sign URLs.
-fn report_url_mechanism(connection: &mut Connection, store: &AccountStore) {
+fn report_url_mechanism(connection: &mut Connection, store: &AccountHandle) {
     if store.is_own() && connection.offer().has(Capability::UrlAuth) {
         untagged_ok(ResponseCode::UrlMech, "URLs can be signed").encode(connection.out());
     }
@@ -246,7 +246,7 @@ struct Resync {
     since: mailstore::ModSeq,
 }
 
-async fn resync(store: &AccountStore, snapshot: &Snapshot, known: &QResync) -> Result<Resync, Failure> {
+async fn resync(store: &AccountHandle, snapshot: &Snapshot, known: &QResync) -> Result<Resync, Failure> {
     let mailbox = snapshot.mailbox();
     let since = convert::modseq(known.mod_seq);
     let last = mailbox.uid_next.and_then(|next| Uid::new(next.get() - 1));

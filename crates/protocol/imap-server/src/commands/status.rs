@@ -11,7 +11,7 @@ use mailstore::query::{MailboxRef, MessageParts};
 use mailstore::search::{Comparator, SearchKey, SearchProgram};
 use mailstore::{ModSeq, StoreError, Uid, UidSet};
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::connection::location::MailboxLocation;
@@ -69,7 +69,7 @@ pub(super) async fn write(
     connection: &mut Connection,
     name: &MailboxName,
     items: &[StatusItem],
-    store: &AccountStore,
+    store: &AccountHandle,
     mailbox: &Mailbox,
 ) -> Result<(), Failure> {
     let deleted_bytes = if items.contains(&StatusItem::DeletedStorage) {
@@ -102,7 +102,7 @@ pub(super) async fn write(
 
 /// Returns how many bytes EXPUNGE would free (RFC 9208 §5.1). Computed on demand: few clients ask, and few messages are
 /// `\Deleted` at a time.
-async fn deleted_bytes(store: &AccountStore, mailbox: &Mailbox) -> Result<u64, StoreError> {
+async fn deleted_bytes(store: &AccountHandle, mailbox: &Mailbox) -> Result<u64, StoreError> {
     let last = match mailbox.uid_next {
         Some(next) => Uid::new(next.get() - 1),
         None => Some(Uid::MAX),

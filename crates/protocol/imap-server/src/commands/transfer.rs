@@ -9,7 +9,7 @@ use mailstore::{MailboxId, Reply, StoreError, UidSet};
 use throttle::Backoff;
 use tokio::time::Instant;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::connection::location::MailboxLocation;
 
 /// The delay between polls for a transfer's outcome.
@@ -22,7 +22,7 @@ const WAIT_PER_MESSAGE: Duration = Duration::from_millis(15);
 /// Transfers messages to a mailbox in another account, subject to the user's rights at both ends. A copy is atomic. A
 /// move may exceed one batch; the returned flag says whether messages remain.
 pub(super) async fn transfer(
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     kind: TransferKind,
     mailbox: MailboxId,
     uids: UidSet,
@@ -47,7 +47,7 @@ pub(super) async fn transfer(
 
 /// Waits until the other account has accepted or rejected the messages.
 async fn arrived(
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     mailbox: MailboxId,
     begun: &TransferBegun,
 ) -> Result<Copied, StoreError> {

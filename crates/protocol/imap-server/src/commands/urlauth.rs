@@ -14,7 +14,7 @@ use mailstore::time::Timestamp;
 use mailstore::urlauth::{UrlAuth, UrlAuthAudience, UrlAuthMessage};
 use mailstore::{AccountId, StoreError, Uid, UidValidity};
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{Completion, Failure};
 use crate::connection::Connection;
 use crate::connection::location::account_named;
@@ -26,7 +26,7 @@ const INTERNAL: &str = "internal";
 /// A message that a URL authorizes.
 pub(super) struct AuthorizedMessage {
     /// A handle to the owner's account, valid only for this message.
-    pub(super) store: Arc<AccountStore>,
+    pub(super) store: Arc<AccountHandle>,
     pub(super) linked: UrlAuthMessage,
     pub(super) url: SignedUrl,
 }
@@ -40,7 +40,7 @@ pub(super) struct SignedUrl {
 
 /// Resolves a URL with a token to its message; `None` if the URL is invalid for any reason.
 pub(super) async fn open(
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     url: &AuthorisedUrl,
 ) -> Result<Option<AuthorizedMessage>, StoreError> {
     let Some(token) = &url.token else {
@@ -62,7 +62,7 @@ pub(super) async fn open(
 /// Returns a URL's owner and its storage form; `None` if the mailbox name is invalid. Unknown users are
 /// indistinguishable from existing ones.
 pub(super) async fn link_of(
-    store: &AccountStore,
+    store: &AccountHandle,
     url: &AuthorisedUrl,
 ) -> Result<Option<(AccountId, UrlAuth)>, StoreError> {
     let owner = account_named(store.services(), &url.owner, &url.host).await?;

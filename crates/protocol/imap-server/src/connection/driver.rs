@@ -13,7 +13,7 @@ use super::client::Input;
 use super::control::Control;
 use super::notify::notified;
 use super::{Connection, Upgrade};
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::commands;
 use crate::completion::Disconnect;
 use crate::services::Services;
@@ -242,7 +242,7 @@ impl Driver {
     }
 }
 
-fn release_session(services: &Services, store: &AccountStore) {
+fn release_session(services: &Services, store: &AccountHandle) {
     services
         .logins
         .end_session(&services.connections, store.session());

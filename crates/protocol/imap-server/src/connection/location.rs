@@ -15,7 +15,7 @@ use mailstore::rights::MailboxAccess;
 use mailstore::{AccountId, BlobId, MailboxId, Rejection, StoreError};
 
 use super::Connection;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::completion::{Completion, Failure};
 use crate::convert;
 use crate::options::ProxyOptions;
@@ -32,7 +32,7 @@ pub(crate) type MailboxKey = (AccountId, MailboxId);
 /// A mailbox's account and name, whether or not it exists.
 #[derive(Clone)]
 pub(crate) struct MailboxLocation {
-    pub(crate) store: Arc<AccountStore>,
+    pub(crate) store: Arc<AccountHandle>,
     /// Its name in that account.
     pub(crate) name: MailboxName,
     /// The prefix under which the user sees that account's mailboxes; `None` for their own account.
@@ -40,7 +40,7 @@ pub(crate) struct MailboxLocation {
 }
 
 impl MailboxLocation {
-    pub(super) fn own(store: Arc<AccountStore>, name: MailboxName) -> Self {
+    pub(super) fn own(store: Arc<AccountHandle>, name: MailboxName) -> Self {
         Self {
             store,
             name,
@@ -70,7 +70,7 @@ impl MailboxLocation {
     }
 
     /// Returns whether this location has the given account and name.
-    pub(crate) fn is(&self, store: &AccountStore, name: &MailboxName) -> bool {
+    pub(crate) fn is(&self, store: &AccountHandle, name: &MailboxName) -> bool {
         self.store.account() == store.account() && self.name == *name
     }
 }
@@ -139,7 +139,7 @@ impl Connection {
     }
 
     /// Returns the account for a prefix in the form of [`MailboxLocation::level`]; `None` for any other string.
-    pub(crate) async fn account_below(&self, level: &str) -> Result<Option<Arc<AccountStore>>, Failure> {
+    pub(crate) async fn account_below(&self, level: &str) -> Result<Option<Arc<AccountHandle>>, Failure> {
         let Ok(below) = MailboxName::parse(&format!("{level}{SEPARATOR}{ANY}")) else {
             return Ok(None);
         };

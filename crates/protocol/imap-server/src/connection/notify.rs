@@ -13,7 +13,7 @@ use tokio::time::{Duration, Instant};
 
 use super::Connection;
 use super::location::MailboxKey;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::cache::account_hub::AccountSubscription;
 use crate::cache::account_view::AccountView;
 use crate::cache::watch_hub::MailboxSubscription;
@@ -154,7 +154,7 @@ impl NotifyState {
     }
 
     /// Waits until events may be pending. Cancel-safe.
-    async fn wait(&mut self, store: &Arc<AccountStore>, selected: Option<&Selected>) {
+    async fn wait(&mut self, store: &Arc<AccountHandle>, selected: Option<&Selected>) {
         let Self { current, others, .. } = self;
         let current = async {
             match (current, selected) {
@@ -177,7 +177,7 @@ impl NotifyState {
 
 impl SelectedWatch {
     /// Waits for a hint, then fetches the changes.
-    async fn wait(&mut self, store: &Arc<AccountStore>, since: ModSeq) {
+    async fn wait(&mut self, store: &Arc<AccountHandle>, since: ModSeq) {
         let Some(watching) = &mut self.watching else {
             return std::future::pending().await;
         };

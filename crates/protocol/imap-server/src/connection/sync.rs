@@ -10,7 +10,7 @@ use mailstore::small_read::{FoundMessages, SmallRead, WantedMessages};
 use mailstore::{ModSeq, Rejection, Reply, StoreError, Uid, UidSet};
 
 use super::Connection;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::cache::snapshot::Snapshot;
 use crate::cache::watch_hub::MailboxSubscription;
 use crate::commands::announce_new;
@@ -330,7 +330,7 @@ impl Connection {
 
 /// Claims the `\Recent` messages up to `last`. The flag is only advisory, so a failure does not fail the command.
 pub(crate) async fn claim_recent(
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     mailbox: mailstore::MailboxId,
     last: Uid,
 ) -> UidSet {
@@ -339,7 +339,7 @@ pub(crate) async fn claim_recent(
 }
 
 async fn try_claim(
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     mailbox: mailstore::MailboxId,
     last: Uid,
 ) -> Result<UidSet, StoreError> {

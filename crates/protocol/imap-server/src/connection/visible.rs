@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::location::{
     MailboxLocation, OTHERS, SharedMailbox, is_below, level_of, owners_level, shared, split_owner,
 };
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::cache::account_view::Names;
 use crate::services::Services;
 use crate::status;
@@ -34,7 +34,7 @@ const MISSING_OWNERS_MAX: usize = 64;
 
 /// All mailboxes that a user may list, named as that user sees them.
 pub(crate) struct VisibleMailboxes {
-    own: Arc<AccountStore>,
+    own: Arc<AccountHandle>,
     pub(crate) tree: Arc<MailboxTree>,
     /// Those that belong to other accounts.
     others: HashMap<MailboxName, (MailboxLocation, Rights)>,
@@ -48,7 +48,7 @@ pub(crate) struct VisibleMailboxes {
 
 impl VisibleMailboxes {
     /// Loads a user's own mailboxes and those shared with them. Takes one request if none are shared.
-    pub(crate) async fn load(own: &Arc<AccountStore>) -> Result<Self, StoreError> {
+    pub(crate) async fn load(own: &Arc<AccountHandle>) -> Result<Self, StoreError> {
         if !own.services().has_new_storage() {
             return Self::load_own(own).await;
         }
@@ -66,7 +66,7 @@ impl VisibleMailboxes {
     }
 
     /// Loads only the user's own mailboxes.
-    pub(crate) async fn load_own(own: &Arc<AccountStore>) -> Result<Self, StoreError> {
+    pub(crate) async fn load_own(own: &Arc<AccountHandle>) -> Result<Self, StoreError> {
         Ok(Self::without_others(own, own.mailbox_tree().await?))
     }
 
@@ -95,7 +95,7 @@ impl VisibleMailboxes {
         presumed
     }
 
-    fn without_others(own: &Arc<AccountStore>, tree: Arc<MailboxTree>) -> Self {
+    fn without_others(own: &Arc<AccountHandle>, tree: Arc<MailboxTree>) -> Self {
         Self {
             own: Arc::clone(own),
             tree,
@@ -254,7 +254,7 @@ async fn account_at(services: &Services, address: Address) -> Result<Option<Acco
     result.unwrap_or(Err(TIMED_OUT)).inspect_err(status::log)
 }
 
-async fn query_access(store: Arc<AccountStore>) -> (Result<AccountAccess, StoreError>, Arc<AccountStore>) {
+async fn query_access(store: Arc<AccountHandle>) -> (Result<AccountAccess, StoreError>, Arc<AccountHandle>) {
     const TIMED_OUT: StoreError = StoreError::unavailable("timed out listing an account's shared mailboxes");
     let result = tokio::time::timeout(QUERY_TIMEOUT, store.access(None)).await;
     (result.unwrap_or(Err(TIMED_OUT)), store)
@@ -263,7 +263,7 @@ async fn query_access(store: Arc<AccountStore>) -> (Result<AccountAccess, StoreE
 /// Renames another user's mailboxes to their names under this prefix.
 fn named(
     mailboxes: Vec<MailboxAccess>,
-    store: &Arc<AccountStore>,
+    store: &Arc<AccountHandle>,
     level: &Arc<str>,
 ) -> impl Iterator<Item = SharedMailbox> {
     mailboxes.into_iter().filter_map(move |access| {

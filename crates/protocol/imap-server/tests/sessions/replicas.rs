@@ -25,7 +25,7 @@ type StoreResult<T> = Result<T, StoreError>;
 const NODES: usize = 3;
 /// How long an election takes after the leader is lost.
 const ELECTION: Duration = Duration::from_millis(1200);
-const TICKET_LIFETIME: Duration = Duration::from_secs(60);
+const READ_PERMIT_LIFETIME: Duration = Duration::from_secs(60);
 const NOT_HERE: StoreError = StoreError::unavailable("not supported in these tests");
 
 /// How a leader loses its leadership.
@@ -65,7 +65,7 @@ struct State {
     /// The number of fault points passed so far.
     fault_points: u64,
     planned: Option<(u64, Loss)>,
-    /// When the newest ticket was signed.
+    /// When the newest permit was signed.
     signed: tokio::time::Instant,
     /// The token of the newest upload.
     upload_token: Bytes,
@@ -348,21 +348,21 @@ mailstore::mail_calls!(
         }
 
         /// Any reachable node serves it.
-        async fn content_by_ticket(
+        async fn content_by_permit(
             &self,
             caller: &Caller,
             mailbox: MailboxId,
-            ticket: ContentTicket,
+            permit: ReadPermit,
             ranges: Vec<ContentRange>,
         ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
             self.is_reached()?;
-            if self.replicas.state.lock().signed.elapsed() > TICKET_LIFETIME {
+            if self.replicas.state.lock().signed.elapsed() > READ_PERMIT_LIFETIME {
                 return Err(StoreError::Unauthorized);
             }
             let node = self.clone();
             let chunks = self
                 .store()
-                .content_by_ticket(caller, mailbox, ticket, ranges)
+                .content_by_permit(caller, mailbox, permit, ranges)
                 .await?;
             let chunks = chunks.map(move |chunk| {
                 if let Some(loss) = node.replicas.pass() {

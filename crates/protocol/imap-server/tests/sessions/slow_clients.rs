@@ -21,7 +21,7 @@ use crate::support::{PASSWORD, Server, USER, append, is_ok};
 
 const OTHER: &str = "other@example.org";
 const KIB: usize = 1024;
-/// Longer than a ticket lasts.
+/// Longer than a permit lasts.
 const PAUSE: Duration = Duration::from_secs(100);
 
 /// Returns a message in which every line is different.
@@ -62,7 +62,7 @@ async fn download(server: &Server, client: &mut DuplexStream, expected: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_download_outlasts_its_ticket_and_its_leader() {
+async fn slow_download_outlasts_its_permit_and_its_leader() {
     let (server, text) = (Server::local(), message(3000 * KIB));
     append(&mut server.logged_in().await, &text).await;
     let mut client = begin(&server, USER, "FETCH 1 BODY.PEEK[]").await;
@@ -71,7 +71,7 @@ async fn slow_download_outlasts_its_ticket_and_its_leader() {
 
 /// The holder of a URL cannot fall back to reading the mailbox at the leader.
 #[tokio::test(start_paused = true)]
-async fn slow_download_of_a_url_renews_its_ticket() {
+async fn slow_download_of_a_url_renews_its_permit() {
     let (server, text) = (Server::local(), message(3000 * KIB));
     let _ = server.store.add_account(OTHER, PASSWORD, QuotaLimits::default());
     let mut owner = server.logged_in().await;

@@ -32,7 +32,7 @@ impl SaslExchange for Recorded {
         Box::pin(self.attempt.count(&self.store, &outcome)).await;
         if let SaslOutcome::Success { login, .. } = &outcome
             && login.master.is_none()
-            && self.store.feature_level() >= FeatureLevel::BORDERS
+            && self.store.feature_level() >= FeatureLevel::LAST_LOGIN
             && let Ok(Err(error)) = tokio::time::timeout(WAIT_MAX, record(&self.store, login.account)).await
         {
             tracing::debug!(account = %login.account, %error, "failed to record a login; the next one tries again");

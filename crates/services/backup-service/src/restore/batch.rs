@@ -37,7 +37,7 @@ impl Restorer {
         mut message: MessageWithContent,
         uidls: Option<&BTreeMap<Uid, Uidl>>,
     ) -> Prepared {
-        let keeps_thread = self.service.backups.store.feature_level() >= FeatureLevel::RECOVERY;
+        let keeps_thread = self.service.backups.store.feature_level() >= FeatureLevel::RESTORED_THREADS;
         message.uidl = uidls.and_then(|uidls| uidls.get(&saved.uid).cloned());
         let identity = uidls.map(|_| MessageIdentity {
             email_id: saved.email_id,

@@ -285,7 +285,7 @@ impl Restorer {
 
     /// Before level 13, the scripts of a copy can only be inactive. A secured account cannot be restored then.
     fn at_feature_level(&self, command: Command) -> Command {
-        let can_withhold = self.service.backups.store.feature_level() >= FeatureLevel::REMEDIES;
+        let can_withhold = self.service.backups.store.feature_level() >= FeatureLevel::SUPPORT_TOOLS;
         match command {
             Command::Import(ImportCommand::WithheldScript(script)) if !can_withhold => {
                 Command::Import(ImportCommand::Script(script))

@@ -25,7 +25,7 @@ impl Restorer {
     ) -> Result<(), StoreError> {
         let store = &self.service.backups.store;
         let last = match saved.known {
-            _ if store.feature_level() < FeatureLevel::IDENTITIES => return Ok(()),
+            _ if store.feature_level() < FeatureLevel::TAKEOVERS => return Ok(()),
             ClientKnowledge::Nothing => saved.state,
             ClientKnowledge::Until(last) | ClientKnowledge::Anything(last) => last,
         };

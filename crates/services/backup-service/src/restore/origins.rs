@@ -32,7 +32,8 @@ impl Restorer {
                 target.note(UNTRACKED);
             }
         }
-        if !imported.is_empty() && self.service.backups.store.feature_level() < FeatureLevel::SAFEGUARDS {
+        if !imported.is_empty() && self.service.backups.store.feature_level() < FeatureLevel::TRACKED_IMPORTS
+        {
             target.fail(LEVEL_TOO_LOW.to_owned());
             return Ok(());
         }

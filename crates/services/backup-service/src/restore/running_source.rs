@@ -23,7 +23,7 @@ impl Restorer {
         if self.request.is_dry_run
             || agent.cluster()? == self.repository.cluster()
             || !backups.can_record()
-            || backups.store.feature_level() < FeatureLevel::DOUBTS
+            || backups.store.feature_level() < FeatureLevel::PREDECESSOR_CHECKS
         {
             return Ok(());
         }

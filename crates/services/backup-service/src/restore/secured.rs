@@ -30,7 +30,7 @@ impl Restorer {
         target: &Target,
         saved: Saved<'_>,
     ) -> Result<(), StoreError> {
-        if target.id != saved.id || self.service.backups.store.feature_level() < FeatureLevel::STANDING {
+        if target.id != saved.id || self.service.backups.store.feature_level() < FeatureLevel::LOGIN_CHECKS {
             return Ok(());
         }
         let restore = SupportCommand::RestoreAccess {

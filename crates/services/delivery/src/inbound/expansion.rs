@@ -144,7 +144,7 @@ impl Inbound {
     ) -> Vec<OutgoingMail> {
         let is_team = incoming.is_for_team();
         let key = MessageKey(incoming.identity);
-        let has_local_route = is_team || self.store.feature_level() >= FeatureLevel::IDENTITIES;
+        let has_local_route = is_team || self.store.feature_level() >= FeatureLevel::BOUND_TARGETS;
         let (local, external): (Vec<&FoundTarget>, Vec<_>) = targets
             .iter()
             .partition(|found| has_local_route && found.reach != Reach::Elsewhere);

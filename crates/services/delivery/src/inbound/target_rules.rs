@@ -28,7 +28,7 @@ impl Inbound {
             }
             _ if self.outbox.has_smarthost() => false,
             ForwardingCommand::SetForward(forward) => {
-                self.store.feature_level() < FeatureLevel::IDENTITIES
+                self.store.feature_level() < FeatureLevel::BOUND_TARGETS
                     || self.has_external(&forward.targets).await?
             }
             ForwardingCommand::SetVacation(vacation) => vacation.is_some(),

@@ -260,7 +260,10 @@ impl Outbox {
                 None
             };
             // Otherwise the message would stay in Sent as if it had left. If another cluster has it too, it probably has.
-            if report.is_none() && outgoing.mail.submission.is_some() && !self.is_shared(&outgoing).await {
+            if report.is_none()
+                && outgoing.mail.submission.is_some()
+                && !self.may_be_sent_elsewhere(&outgoing).await
+            {
                 self.report_to_owner(queue, &outgoing, &statuses).await?;
             }
             let failures = failures(&outgoing.mail, &statuses);

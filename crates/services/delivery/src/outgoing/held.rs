@@ -21,21 +21,22 @@ pub trait CopyCheck: Send + Sync {
 }
 
 impl Outbox {
-    pub(super) async fn is_shared(&self, outgoing: &Outgoing) -> bool {
+    /// Returns whether another cluster has this entry in its queue too, so that its recipients could get it twice.
+    pub(super) async fn may_be_sent_elsewhere(&self, outgoing: &Outgoing) -> bool {
         let known = self.store.replication().known_topology();
         let restored_until = known.and_then(|known| known.backup.restored_mail_until);
-        // A restore leaves the fallback out.
+        // A restore queues mail without its fallback copy, which tells it from the mail that this cluster has queued.
         let is_restored = outgoing.mail.fallback.is_none() && Some(outgoing.created) <= restored_until;
         is_restored || self.copy_check.may_share_mail(outgoing.created).await
     }
 
     /// Postpones an entry that another cluster may send, and returns whether it is one.
-    pub(super) async fn hold_if_shared(
+    pub(super) async fn hold_for_other_cluster(
         &self,
         account: AccountId,
         outgoing: &Outgoing,
     ) -> Result<bool, StoreError> {
-        if !self.is_shared(outgoing).await {
+        if !self.may_be_sent_elsewhere(outgoing).await {
             return Ok(false);
         }
         *self.last_held.lock() = Some(self.store.steady_now());

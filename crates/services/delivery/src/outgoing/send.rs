@@ -106,7 +106,7 @@ impl Outbox {
         else {
             return Ok(());
         };
-        let is_held = self.hold_if_shared(queue.account, &outgoing).await?;
+        let is_held = self.hold_for_other_cluster(queue.account, &outgoing).await?;
         if is_held || self.give_up_throttled(router, queue, &outgoing).await {
             return Ok(());
         }
@@ -213,7 +213,7 @@ impl Outbox {
             if !is_overdue(&outgoing)
                 || outgoing.due > now
                 || outgoing.mail.route() == Route::Local
-                || self.is_shared(&outgoing).await
+                || self.may_be_sent_elsewhere(&outgoing).await
             {
                 // It is scheduled, the previous leader may still be sending it, it needs no smarthost, or it is held.
                 continue;

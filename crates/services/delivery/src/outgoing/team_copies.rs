@@ -59,7 +59,7 @@ impl Outbox {
             return Ok(());
         };
         // A target's script could send it on.
-        if self.hold_if_shared(queue.account, &outgoing).await? {
+        if self.hold_for_other_cluster(queue.account, &outgoing).await? {
             return Ok(());
         }
         let mut targets = std::mem::take(&mut outgoing.mail.recipients);

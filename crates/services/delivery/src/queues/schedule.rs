@@ -25,8 +25,8 @@ struct Queues {
     /// The time of the last search for a due queue.
     searched: Timestamp,
     known: BTreeMap<AccountQueue, Entry>,
-    /// The unclaimed queues of each lane, ordered by due time.
-    order: BTreeMap<Lane, BTreeSet<(Timestamp, AccountQueue)>>,
+    /// The unclaimed queues of each pool, ordered by due time.
+    order: BTreeMap<SenderPool, BTreeSet<(Timestamp, AccountQueue)>>,
 }
 
 struct Entry {
@@ -36,7 +36,7 @@ struct Entry {
 
 /// Which senders serve a queue.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Lane {
+pub(crate) enum SenderPool {
     Main,
     /// For queues whose last attempt has failed, so that no other queue waits behind them.
     Retry,
@@ -45,7 +45,7 @@ pub(crate) enum Lane {
 /// The last known state of a queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct QueueStatus {
-    pub(crate) lane: Lane,
+    pub(crate) pool: SenderPool,
     /// When it is next due.
     pub(crate) due: Timestamp,
     /// The number of queued messages, and when the oldest was queued.
@@ -65,7 +65,7 @@ enum Holder {
 impl From<&OutgoingQueue> for QueueStatus {
     fn from(queue: &OutgoingQueue) -> Self {
         Self {
-            lane: Lane::Main,
+            pool: SenderPool::Main,
             due: queue.next.due,
             waiting: queue.waiting,
             oldest: queue.oldest,
@@ -94,17 +94,17 @@ impl Schedule {
         }
     }
 
-    /// As [`next_in`](Self::next_in), for the main lane.
+    /// As [`next_in`](Self::next_in), for the main pool.
     pub(crate) async fn next(&self, now: impl Fn() -> Timestamp) -> AccountQueue {
-        self.next_in(Lane::Main, now).await
+        self.next_in(SenderPool::Main, now).await
     }
 
-    /// Waits for the earliest queue of a lane to be due and claims it until it is released.
-    pub(crate) async fn next_in(&self, lane: Lane, now: impl Fn() -> Timestamp) -> AccountQueue {
+    /// Waits for the earliest queue of a pool to be due and claims it until it is released.
+    pub(crate) async fn next_in(&self, pool: SenderPool, now: impl Fn() -> Timestamp) -> AccountQueue {
         loop {
             // Subscribe first, so that no change is missed.
             let changed = self.changed.notified();
-            let due = match self.queues.lock().take(lane, now()) {
+            let due = match self.queues.lock().take(pool, now()) {
                 Ok(queue) => return queue,
                 Err(due) => due,
             };
@@ -160,13 +160,13 @@ impl Queues {
     fn put(&mut self, queue: AccountQueue, status: QueueStatus) {
         let holder = Holder::Nobody;
         if let Some(before) = self.known.insert(queue, Entry { status, holder }) {
-            self.lane(before.status.lane).remove(&(before.status.due, queue));
+            self.pool(before.status.pool).remove(&(before.status.due, queue));
         }
-        self.lane(status.lane).insert((status.due, queue));
+        self.pool(status.pool).insert((status.due, queue));
     }
 
-    fn lane(&mut self, lane: Lane) -> &mut BTreeSet<(Timestamp, AccountQueue)> {
-        self.order.entry(lane).or_default()
+    fn pool(&mut self, pool: SenderPool) -> &mut BTreeSet<(Timestamp, AccountQueue)> {
+        self.order.entry(pool).or_default()
     }
 
     /// Has the senders read every queue again, because the clock has been set back.
@@ -183,21 +183,21 @@ impl Queues {
         }
     }
 
-    /// Claims the earliest queue of a lane.
+    /// Claims the earliest queue of a pool.
     ///
     /// # Errors
     /// If none is due: the next due time, if there is one.
-    fn take(&mut self, lane: Lane, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
+    fn take(&mut self, pool: SenderPool, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
         if std::mem::replace(&mut self.searched, now) > now.after(CLOCK_ERROR_MAX) {
             self.make_all_due(now);
         }
-        let Some((due, queue)) = self.lane(lane).first().copied() else {
+        let Some((due, queue)) = self.pool(pool).first().copied() else {
             return Err(None);
         };
         if due > now {
             return Err(Some(due));
         }
-        self.lane(lane).pop_first();
+        self.pool(pool).pop_first();
         if let Some(entry) = self.known.get_mut(&queue) {
             entry.holder = Holder::Sender;
         }
@@ -221,7 +221,7 @@ mod tests {
 
     fn status(due: u64) -> QueueStatus {
         QueueStatus {
-            lane: Lane::Main,
+            pool: SenderPool::Main,
             due: Timestamp(due),
             waiting: 2,
             oldest: Timestamp(due / 2),

@@ -208,7 +208,7 @@ impl<'a> DecisionBuilder<'a> {
     }
 
     fn named_flags(&self, flags: &[String], known: &[Keyword]) -> NamedFlags {
-        if self.incoming.store.feature_level() >= FeatureLevel::POLICIES {
+        if self.incoming.store.feature_level() >= FeatureLevel::ENTRY_POLICIES {
             // The state machine knows which keywords are in use, and drops those that do not fit.
             fitting_flags(flags, &[])
         } else {

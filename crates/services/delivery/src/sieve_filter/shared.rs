@@ -93,5 +93,5 @@ impl SharedMailboxes {
 
 /// Returns whether all nodes understand copies for other accounts.
 pub(super) fn takes_shared_copies(user: Owner<'_>) -> bool {
-    user.store.feature_level() >= FeatureLevel::SAFEGUARDS
+    user.store.feature_level() >= FeatureLevel::SHARED_FILING
 }

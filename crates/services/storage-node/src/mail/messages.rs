@@ -61,8 +61,8 @@ pub(super) fn stream(
         batches
     };
     let signed = batches.map_ok(move |mut batch| {
-        if parts.ticket {
-            store.sign_ticket(&caller, &mut batch);
+        if parts.permit {
+            store.sign_permit(&caller, &mut batch);
         }
         batch
     });
@@ -108,7 +108,7 @@ pub(super) fn without_summary(record: MessageRecord) -> FetchedMessage {
     FetchedMessage {
         record,
         summary: None,
-        ticket: None,
+        permit: None,
         uidl: None,
     }
 }

@@ -10,7 +10,7 @@ use futures::{FutureExt, StreamExt};
 use mailstore::ids::{MailboxId, Uid};
 use mailstore::message::MessageRecord;
 use mailstore::ports::BoxStream;
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket, TicketMessage};
+use mailstore::query::{ContentChunk, ContentRange, PermittedMessage, ReadPermit};
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
 use replicas::independently;
@@ -35,7 +35,7 @@ pub(super) struct MailboxScope {
 pub struct LocatedRange {
     pub index: u32,
     /// `None` if the message no longer exists.
-    pub message: Option<TicketMessage>,
+    pub message: Option<PermittedMessage>,
     pub range: ContentRange,
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn content(
         .zip(0_u32..)
         .map(move |(range, index)| LocatedRange {
             index,
-            message: records.get(&range.uid).map(TicketMessage::of),
+            message: records.get(&range.uid).map(PermittedMessage::of),
             range,
         });
     let policy = Policy {
@@ -73,17 +73,17 @@ pub(super) async fn content(
     ))
 }
 
-/// Streams byte ranges of the messages of a ticket, as far as this replica has them.
+/// Streams byte ranges of the messages of a permit, as far as this replica has them.
 ///
 /// # Errors
-/// [`StoreError::Unauthorized`] if the ticket does not cover a requested message.
+/// [`StoreError::Unauthorized`] if the permit does not cover a requested message.
 pub(super) fn content_of(
     store: AccountStore,
     owner: (GroupId, AccountId),
-    ticket: &ContentTicket,
+    permit: &ReadPermit,
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-    let messages: HashMap<Uid, TicketMessage> = ticket
+    let messages: HashMap<Uid, PermittedMessage> = permit
         .messages
         .iter()
         .map(|message| (message.uid, *message))
@@ -98,12 +98,12 @@ pub(super) fn content_of(
     });
     let located = located.collect::<Result<_, StoreError>>()?;
     let policy = Policy {
-        on_missing: if ticket.reads_bucket {
+        on_missing: if permit.reads_bucket {
             OnMissing::ReadBucket
         } else {
             OnMissing::Report
         },
-        accepts_packed: ticket.accepts_packed,
+        accepts_packed: permit.accepts_packed,
     };
     Ok(read_all(store, owner, located, policy))
 }
@@ -122,7 +122,7 @@ pub(super) async fn local_content(
         .zip(0_u32..)
         .map(|((record, range), index)| LocatedRange {
             index,
-            message: Some(TicketMessage::of(&record)),
+            message: Some(PermittedMessage::of(&record)),
             range,
         });
     let located = located.collect();
@@ -159,14 +159,14 @@ fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
 
 /// Where the reads of a request run.
 #[derive(Clone, Copy)]
-enum Lane {
+enum ReadScheduling {
     /// At once, because they are few.
     Direct(CallCost),
     /// In the account's turns at the disk.
     Shared,
 }
 
-impl Lane {
+impl ReadScheduling {
     fn of(located: &VecDeque<LocatedRange>) -> Self {
         let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
         let effort = effort_of(located);
@@ -213,12 +213,12 @@ fn read_all(
     located: VecDeque<LocatedRange>,
     policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
-    let lane = Lane::of(&located);
+    let scheduling = ReadScheduling::of(&located);
     let portions = futures::stream::iter(Portions(located));
     let first_store = store.clone();
     let ahead = portions.map(move |portion| {
         let parts = Arc::new(portion);
-        read_portion(first_store.clone(), owner, Arc::clone(&parts), policy, lane)
+        read_portion(first_store.clone(), owner, Arc::clone(&parts), policy, scheduling)
             .map(|chunks| (parts, chunks))
     });
     let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
@@ -229,7 +229,7 @@ fn read_all(
         let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
             && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
         if is_outdated {
-            read_portion(store.clone(), owner, parts, policy, lane)
+            read_portion(store.clone(), owner, parts, policy, scheduling)
                 .boxed()
                 .left_future()
         } else {
@@ -274,7 +274,7 @@ impl Iterator for Portions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
     pub index: u32,
-    pub message: Option<TicketMessage>,
+    pub message: Option<PermittedMessage>,
     pub offset: u32,
     pub length: u32,
     pub last: bool,
@@ -314,14 +314,14 @@ async fn read_portion(
     owner: (GroupId, AccountId),
     parts: Arc<Vec<Part>>,
     policy: Policy,
-    lane: Lane,
+    scheduling: ReadScheduling,
 ) -> Vec<Result<ContentChunk, StoreError>> {
     let mut chunks = Vec::with_capacity(parts.len());
     // The part whose content was last fetched, so that it is not fetched twice.
     let mut fetched = None;
     loop {
         let rest = parts.get(chunks.len()..).unwrap_or_default();
-        let read = read_parts(&store, owner, rest, policy, lane).await;
+        let read = read_parts(&store, owner, rest, policy, scheduling).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
         let Some(failure) = failure else {
@@ -356,15 +356,15 @@ async fn read_parts(
     owner: (GroupId, AccountId),
     parts: &[Part],
     policy: Policy,
-    lane: Lane,
+    scheduling: ReadScheduling,
 ) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
     let reader = store.clone();
     let wanted = parts.to_vec();
     let read = move || read_some(&reader, owner.0, &wanted, policy);
     let first = async {
-        match lane {
-            Lane::Direct(effort) => store.content_pool().run_as(effort, read).await,
-            Lane::Shared => store.disk_pool().run(owner.1, read).await,
+        match scheduling {
+            ReadScheduling::Direct(effort) => store.content_pool().run_as(effort, read).await,
+            ReadScheduling::Shared => store.disk_pool().run(owner.1, read).await,
         }
     };
     let (mut chunks, failure) = store.disk_waits().watch(first).await?;

@@ -89,8 +89,8 @@ impl Node {
         });
         let content = ranges::local_content(&self.store, group, fitting.collect());
         let content = timeout(CONTENT_WAIT_MAX, content).await.unwrap_or_default();
-        if wanted.parts.ticket && content.iter().filter(|chunk| chunk.last).count() < batch.len() {
-            self.store.sign_ticket(caller, &mut batch);
+        if wanted.parts.permit && content.iter().filter(|chunk| chunk.last).count() < batch.len() {
+            self.store.sign_permit(caller, &mut batch);
         }
         Ok(FoundMessages {
             answered,

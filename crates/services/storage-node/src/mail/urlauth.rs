@@ -49,7 +49,7 @@ async fn access_key(
         .await
 }
 
-/// Returns the message that a URLAUTH URL refers to, with a ticket for its content. `is_in_audience` is whether the caller
+/// Returns the message that a URLAUTH URL refers to, with a permit for its content. `is_in_audience` is whether the caller
 /// is in the URL's audience.
 ///
 /// All failures give the same response (RFC 4467 §7) after the same work (RFC 4467 §6): rows are read and the token is
@@ -79,6 +79,6 @@ pub(super) async fn open(
     let group = store.group_of(caller.owner);
     let (mut fetched, _) =
         messages::describe(store.clone(), (group, caller.owner), mailbox, vec![record]).await?;
-    store.sign_ticket(caller, &mut fetched);
+    store.sign_permit(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))
 }

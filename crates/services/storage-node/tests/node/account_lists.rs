@@ -48,7 +48,7 @@ async fn large_domain() -> (World, Vec<String>) {
         groups: 3,
         ..WorldOptions::single(1)
     });
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::IDENTITIES;
+    world.machine_mut("node-1").options.feature_level = FeatureLevel::VERSION_0_2;
     world.boot_all().await.expect("the node boots");
     let users =
         Vec::from_iter((0..SMALL_DOMAIN_ACCOUNTS_MAX + 20).map(|number| format!("user{number:03}@{ORG}")));

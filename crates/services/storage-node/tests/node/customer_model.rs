@@ -233,7 +233,7 @@ impl Model {
             2..=4 => self.add(&call).await,
             5..=19 => self.change(&call, kind).await,
             20..=23 => self.act_as_user(&call, kind, step).await,
-            _ if self.site.world.first().options.feature_level < FeatureLevel::BORDERS => return,
+            _ if self.site.world.first().options.feature_level < FeatureLevel::CUSTOMER_BORDERS => return,
             _ => self.act_as_portal(&call, kind).await,
         };
         self.successes += usize::from(outcome.is_ok());

@@ -394,7 +394,7 @@ async fn one_of_overlapping_creations_wins() {
 
 #[tokio::test(start_paused = true)]
 async fn alias_from_before_the_upgrade_is_not_inherited() {
-    let site = Site::new(1, 1, FeatureLevel::BORDERS).await;
+    let site = Site::new(1, 1, FeatureLevel::CUSTOMER_BORDERS).await;
     site.add(INFO).await;
     site.router
         .alias_add(&by_address(INFO), address("*@new.example"))
@@ -405,7 +405,7 @@ async fn alias_from_before_the_upgrade_is_not_inherited() {
         let raised = site
             .world
             .administrator()
-            .submit(&Command::RaiseFeatureLevel(FeatureLevel::IDENTITIES))
+            .submit(&Command::RaiseFeatureLevel(FeatureLevel::VERSION_0_2))
             .await;
         raised.expect("a response").expect("raised");
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;

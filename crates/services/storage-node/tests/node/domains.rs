@@ -378,7 +378,7 @@ async fn pages_cover_a_domain_once() {
 #[tokio::test(start_paused = true)]
 async fn accounts_of_an_earlier_version_are_indexed() {
     let mut world = World::new(&WorldOptions::single(1));
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::POLICIES;
+    world.machine_mut("node-1").options.feature_level = FeatureLevel::ENTRY_POLICIES;
     world.boot_all().await.expect("the node boots");
     let demo = add(&world, DEMO).await.expect("added");
     add(&world, EVE).await.expect("added");

@@ -17,7 +17,7 @@ use mailstore::command::Subject;
 use mailstore::offload::Pack;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{Administration, Mail, TransferRequest};
-use mailstore::query::{ContentRange, ContentTicket, FetchedMessage, MessageParts};
+use mailstore::query::{ContentRange, FetchedMessage, MessageParts, ReadPermit};
 use mailstore::transfer::TransferKind;
 use mailstore::{AccountId, BlobId, ClusterId, GroupId, StoreError, Uid, UidSet};
 use mailstore_engine::read;
@@ -147,7 +147,7 @@ impl Site {
                 .await
                 .expect("appended");
         }
-        if world.first().options.feature_level >= FeatureLevel::BORDERS {
+        if world.first().options.feature_level >= FeatureLevel::CUSTOMER_BORDERS {
             claimed(&world).await;
         }
         Self {
@@ -212,12 +212,12 @@ impl Site {
         self.session.messages(mailbox, all, parts).await.expect("listed")
     }
 
-    /// Reads a range as a proxy does: by ticket from any replica, if there are several.
+    /// Reads a range as a proxy does: by permit from any replica, if there are several.
     async fn range(&self, number: u32, offset: u32, length: u32) -> Result<Vec<u8>, StoreError> {
         let Session { router, caller, .. } = &self.session;
         let mailbox = mailbox_id(&self.session, "INBOX").await;
         let parts = MessageParts {
-            ticket: true,
+            permit: true,
             ..MessageParts::default()
         };
         let found = self.session.messages(mailbox, uids(&[number]), parts).await?;
@@ -226,8 +226,8 @@ impl Site {
             offset,
             length,
         }];
-        let chunks = match ContentTicket::of(&found) {
-            Some(ticket) => router.content_by_ticket(caller, mailbox, ticket, ranges),
+        let chunks = match ReadPermit::of(&found) {
+            Some(permit) => router.content_by_permit(caller, mailbox, permit, ranges),
             None => router.content(caller, mailbox, ranges),
         };
         let chunks: Vec<_> = chunks.await?.try_collect().await?;
@@ -320,7 +320,7 @@ async fn only_old_mail_is_offloaded_and_only_enough_of_it_after_the_upgrade() {
     let adjustments: [fn(&mut MachineOptions); 3] = [
         |options| options.node.offload.as_mut().expect("enabled").after = Duration::from_secs(60),
         |options| options.node.offload.as_mut().expect("enabled").pack_bytes_min = 1000,
-        |options| options.feature_level = FeatureLevel(FeatureLevel::BORDERS.0 - 1),
+        |options| options.feature_level = FeatureLevel(FeatureLevel::CUSTOMER_BORDERS.0 - 1),
     ];
     for (adjust, later) in adjustments.into_iter().zip([1, 0, 0]) {
         let site = Site::with((1, 1), vec![mail("one", "text")], adjust).await;

@@ -56,7 +56,10 @@ async fn an_owner_is_warned_once_at_each_level() {
 /// An older replica would refuse the copy and rename INBOX differently, so neither may reach the log before the upgrade.
 #[tokio::test(start_paused = true)]
 async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
-    for (level, is_upgraded) in [(FeatureLevel::SCRIPTS, false), (FeatureLevel::SAFEGUARDS, true)] {
+    for (level, is_upgraded) in [
+        (FeatureLevel::SCRIPTS, false),
+        (FeatureLevel::DELIVERY_FALLBACKS, true),
+    ] {
         let mut world = World::new(&WorldOptions::single(1));
         let options = &mut world.machine_mut("node-1").options;
         options.feature_level = level;

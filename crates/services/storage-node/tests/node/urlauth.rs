@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use mailstore::command::MailboxCommand;
 use mailstore::ports::{Caller, Mail};
-use mailstore::query::{ContentRange, ContentTicket};
+use mailstore::query::{ContentRange, ReadPermit};
 use mailstore::time::Timestamp;
 use mailstore::urlauth::{AccessKey, AccessKeyChange, UrlAuth, UrlAuthAudience};
 use mailstore::{AccountId, Rejection, StoreError};
@@ -58,7 +58,7 @@ async fn read(session: &Session, owner: AccountId, (link, token): (&UrlAuth, &By
     let opened = session.router.resolve_urlauth(&caller, link, token).await;
     let linked = opened.expect("a response")?;
     assert!(linked.message.summary.is_some());
-    let ticket = ContentTicket::of(std::slice::from_ref(&linked.message)).expect("a ticket");
+    let permit = ReadPermit::of(std::slice::from_ref(&linked.message)).expect("a permit");
     let whole = vec![ContentRange {
         uid: link.uid,
         offset: 0,
@@ -66,7 +66,7 @@ async fn read(session: &Session, owner: AccountId, (link, token): (&UrlAuth, &By
     }];
     let chunks = session
         .router
-        .content_by_ticket(&caller, linked.mailbox, ticket, whole);
+        .content_by_permit(&caller, linked.mailbox, permit, whole);
     let chunks: Vec<_> = chunks.await.expect("a stream").try_collect().await.expect("read");
     Some(chunks.iter().flat_map(|chunk| chunk.bytes.to_vec()).collect())
 }

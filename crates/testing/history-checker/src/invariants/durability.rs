@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Tokens;
 use crate::carry::LiveMessage;
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::Observation;
 use crate::names::{Account, Accounts, Key};
 use crate::report::Findings;
 
 /// Returns the messages of the final dump, or `None` if there was none.
-fn last_messages(round: &Round<'_>) -> Option<BTreeSet<Key>> {
+fn last_messages(round: &CheckInput<'_>) -> Option<BTreeSet<Key>> {
     let mut views = round.facts.views.iter().filter(|view| view.dump).peekable();
     views.peek()?;
     // The dump queried every proxy; the last response per mailbox wins.
@@ -22,7 +22,7 @@ fn last_messages(round: &Round<'_>) -> Option<BTreeSet<Key>> {
 }
 
 /// Invariants 7 to 10: no acknowledged message is lost, and none is stored more often than it was sent.
-pub fn counts(round: &Round<'_>, tokens: &Tokens, findings: &mut Findings) {
+pub fn counts(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Findings) {
     let Some(there) = last_messages(round) else { return };
     let facts = round.facts;
     let lost = |key: Key| !there.contains(&key) && facts.removals_of(round.carry, key).next().is_none();
@@ -66,7 +66,7 @@ pub fn counts(round: &Round<'_>, tokens: &Tokens, findings: &mut Findings) {
 
 /// Compares the copies that no response reported with the attempts that may have created them.
 fn copies(
-    round: &Round<'_>,
+    round: &CheckInput<'_>,
     tokens: &Tokens,
     extra: &BTreeMap<(Account, &str), Vec<Key>>,
     findings: &mut Findings,
@@ -112,7 +112,7 @@ fn copies(
 }
 
 /// Invariants 2 and 11: every fetch of a message returns the same, complete content.
-pub fn contents(round: &Round<'_>, findings: &mut Findings) {
+pub fn contents(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut dates: BTreeMap<Key, &str> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(date) = &seen.date {
@@ -136,7 +136,7 @@ pub fn contents(round: &Round<'_>, findings: &mut Findings) {
     }
 }
 
-fn wrong_body(round: &Round<'_>, seen: &Observation) -> Option<String> {
+fn wrong_body(round: &CheckInput<'_>, seen: &Observation) -> Option<String> {
     let body = seen.body.as_ref()?;
     if body.token.is_empty() {
         return Some("the body is empty, NIL or has no token".to_owned());
@@ -162,7 +162,7 @@ fn wrong_body(round: &Round<'_>, seen: &Observation) -> Option<String> {
 }
 
 /// Invariant 35: a message is visible only to the accounts that it was sent to.
-pub fn owners(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Findings) {
+pub fn owners(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Findings) {
     let mut carried: BTreeSet<(Account, &str)> = BTreeSet::new();
     carried.extend(
         round
@@ -200,7 +200,7 @@ pub fn owners(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Finding
 }
 
 /// Returns the existing messages, for the next round.
-pub fn live(round: &Round<'_>, tokens: &Tokens) -> BTreeMap<Key, LiveMessage> {
+pub fn live(round: &CheckInput<'_>, tokens: &Tokens) -> BTreeMap<Key, LiveMessage> {
     let there = last_messages(round).unwrap_or_default();
     let mut live: BTreeMap<Key, LiveMessage> = BTreeMap::new();
     for seen in round

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::{Creation, Observation, Searched, Span, Store};
 use crate::linearizability::{LinearizeError, Operation, linearize};
 use crate::names::Key;
@@ -21,7 +21,7 @@ struct Message<'a> {
 }
 
 /// Invariants 16, 27 and 28: some order of the STOREs explains every FETCH and SEARCH.
-pub fn registers(round: &Round<'_>, findings: &mut Findings) {
+pub fn registers(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut messages: BTreeMap<Key, Message<'_>> = BTreeMap::new();
     for seen in round
         .facts
@@ -78,7 +78,7 @@ enum Effect {
     See(bool),
 }
 
-fn check(round: &Round<'_>, key: Key, message: &Message<'_>, flag: &str, findings: &mut Findings) {
+fn check(round: &CheckInput<'_>, key: Key, message: &Message<'_>, flag: &str, findings: &mut Findings) {
     let mut operations = Vec::new();
     let mut by_record: BTreeMap<usize, usize> = BTreeMap::new();
     for store in message.stores.iter().filter(|store| store.may_apply()) {
@@ -163,7 +163,7 @@ fn outcome(store: &Store, flag: &str) -> Option<bool> {
 /// Invariant 19: of several STOREs with the same UNCHANGEDSINCE, only one succeeds, and MODIFIED is never spurious.
 ///
 /// Clients only send STOREs that would change something.
-pub fn compare_and_set(round: &Round<'_>, findings: &mut Findings) {
+pub fn compare_and_set(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut modseqs: BTreeMap<Key, Vec<(u64, u64)>> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(modseq) = seen.modseq {

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::{Span, Watch};
 use crate::record::{Command, FaultKind, Outcome, Record};
 use crate::report::{Findings, Report};
 
-fn faults<'a>(round: &'a Round<'_>) -> impl Iterator<Item = (&'a Record, FaultKind, &'a str)> + 'a {
+fn faults<'a>(round: &'a CheckInput<'_>) -> impl Iterator<Item = (&'a Record, FaultKind, &'a str)> + 'a {
     round.records.iter().filter_map(|record| match &record.command {
         Command::Fault { kind, target } => Some((record, *kind, target.as_str())),
         _ => None,
@@ -16,7 +16,7 @@ fn faults<'a>(round: &'a Round<'_>) -> impl Iterator<Item = (&'a Record, FaultKi
 }
 
 /// Invariant 36: a connection is lost only with its proxy.
-pub fn dropped(round: &Round<'_>, findings: &mut Findings, report: &mut Report) {
+pub fn dropped(round: &CheckInput<'_>, findings: &mut Findings, report: &mut Report) {
     let begin = round.records.first().map_or(0, |record| record.t_invoke);
     let ends = faults(round).filter(|(_, kind, _)| !matches!(kind, FaultKind::Stop));
     let ends: Vec<(&Record, &str)> = ends.map(|(fault, _, target)| (fault, target)).collect();
@@ -47,7 +47,7 @@ pub fn dropped(round: &Round<'_>, findings: &mut Findings, report: &mut Report) 
 }
 
 /// Invariant 30: IDLE reports every new message in time.
-pub fn notifications(round: &Round<'_>, findings: &mut Findings) {
+pub fn notifications(round: &CheckInput<'_>, findings: &mut Findings) {
     for watch in &round.facts.watches {
         for creation in &round.facts.creations {
             let span = creation.span;
@@ -75,7 +75,7 @@ pub fn notifications(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Returns the deadline for a notification.
-fn deadline(round: &Round<'_>, watch: &Watch, span: Span) -> u64 {
+fn deadline(round: &CheckInput<'_>, watch: &Watch, span: Span) -> u64 {
     let bounds = round.bounds;
     let plain = span.completed.saturating_add(bounds.push);
     let met = faults(round).map(|(fault, ..)| fault);
@@ -88,7 +88,7 @@ fn deadline(round: &Round<'_>, watch: &Watch, span: Span) -> u64 {
 }
 
 /// Invariant 36: write latency is bounded. Also checks that the run is conclusive.
-pub fn writable(round: &Round<'_>, report: &Report, findings: &mut Findings) {
+pub fn writable(round: &CheckInput<'_>, report: &Report, findings: &mut Findings) {
     for (at, record) in round.records.iter().enumerate() {
         let took = record.t_complete.saturating_sub(record.t_invoke);
         let over = record.command.is_write() && record.outcome == Outcome::Ok && took > round.bounds.stall;

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::Timeline;
 use crate::names::{Key, Mailbox};
 use crate::report::Findings;
 
 /// Invariant 17: a mod-sequence identifies one state, and a message's mod-sequence never decreases.
-pub fn states(round: &Round<'_>, findings: &mut Findings) {
+pub fn states(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut states: BTreeMap<(Key, u64), (&BTreeSet<String>, usize)> = BTreeMap::new();
     let mut last: BTreeMap<Key, Timeline> = BTreeMap::new();
     for (key, live) in &round.carry.live {
@@ -43,7 +43,7 @@ pub fn states(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Invariant 18: HIGHESTMODSEQ never decreases and is at least the mod-sequence of every message.
-pub fn highest(round: &Round<'_>, findings: &mut Findings) {
+pub fn highest(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut timelines: BTreeMap<Mailbox, Timeline> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(modseq) = seen.modseq {
@@ -89,7 +89,7 @@ pub fn highest(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Invariant 20: a query for changes returns every changed message.
-pub fn changed_since(round: &Round<'_>, findings: &mut Findings) {
+pub fn changed_since(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut last: BTreeMap<Key, Timeline> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(modseq) = seen.modseq {

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Tokens;
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::{Creation, Observation, Origin, Transfer};
 use crate::linearizability::{LinearizeError, Operation, linearize};
 use crate::names::{Key, Mailbox};
 use crate::report::Findings;
 
 /// Invariant 14: flags, INTERNALDATE and EMAILID are preserved.
-pub fn attributes_preserved(round: &Round<'_>, tokens: &Tokens, findings: &mut Findings) {
+pub fn attributes_preserved(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Findings) {
     let mut by_key: BTreeMap<Key, Vec<&Observation>> = BTreeMap::new();
     for seen in &round.facts.seen {
         by_key.entry(seen.key).or_default().push(seen);
@@ -60,7 +60,7 @@ type Flags = BTreeSet<String>;
 
 /// Compares the last observed flags of the source with the first of the copy, if no STORE can have intervened.
 fn flags_changed<'a>(
-    round: &Round<'_>,
+    round: &CheckInput<'_>,
     creation: &Creation,
     (source, before, after): (Key, &[&'a Observation], &[&'a Observation]),
 ) -> Option<(&'a Flags, &'a Flags)> {
@@ -85,7 +85,7 @@ enum Effect {
 }
 
 /// Invariant 12: a moved message is in exactly one mailbox at every instant, and in the destination after OK.
-pub fn locations(round: &Round<'_>, tokens: &Tokens, findings: &mut Findings) {
+pub fn locations(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Findings) {
     let mut moved: BTreeMap<&str, Vec<&Transfer>> = BTreeMap::new();
     for transfer in &round.facts.moves {
         if let Some(token) = tokens.get(&transfer.from) {
@@ -123,7 +123,7 @@ pub fn locations(round: &Round<'_>, tokens: &Tokens, findings: &mut Findings) {
 
 /// Returns a message's initial mailbox and creation time, if it has one copy and only acknowledged MOVEs affect it.
 fn single(
-    round: &Round<'_>,
+    round: &CheckInput<'_>,
     token: &str,
     keys: &BTreeSet<Key>,
     transfers: &[&Transfer],
@@ -154,7 +154,7 @@ fn single(
 }
 
 fn operations(
-    round: &Round<'_>,
+    round: &CheckInput<'_>,
     (keys, since): (&BTreeSet<Key>, u64),
     transfers: &[&Transfer],
 ) -> Vec<Operation<Effect>> {

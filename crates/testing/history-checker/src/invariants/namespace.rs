@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::Span;
 use crate::linearizability::{LinearizeError, Operation, linearize};
 use crate::names::{Account, Accounts};
@@ -25,7 +25,7 @@ enum Effect {
 }
 
 /// Linearizes all LIST and LSUB responses and returns the final sets.
-pub fn check(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Findings) -> (Sets, Sets) {
+pub fn check(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Findings) -> (Sets, Sets) {
     let mut listed: BTreeMap<Account, Vec<Operation<Effect>>> = BTreeMap::new();
     let mut subscribed: BTreeMap<Account, Vec<Operation<Effect>>> = BTreeMap::new();
     for (at, record) in round.records.iter().enumerate() {

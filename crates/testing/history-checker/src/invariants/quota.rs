@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::names::{Account, Accounts};
 use crate::record::{Command, Outcome};
 use crate::report::Findings;
@@ -12,7 +12,7 @@ use crate::response::Response;
 const UNIT: u64 = 1024;
 
 /// Compares the reported usage with the sum over all messages in the dump.
-pub fn usage(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Findings) {
+pub fn usage(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Findings) {
     let sums = sums(round);
     for (at, record) in round.records.iter().enumerate() {
         let asked = record.command == Command::Quota && record.outcome == Outcome::Ok;
@@ -47,7 +47,7 @@ pub fn usage(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Findings
 }
 
 /// Returns the message count and total bytes of each account in the final dump.
-fn sums(round: &Round<'_>) -> BTreeMap<Account, (u64, u64)> {
+fn sums(round: &CheckInput<'_>) -> BTreeMap<Account, (u64, u64)> {
     let views = round.facts.views.iter().filter(|view| view.dump);
     let last: BTreeMap<_, _> = views.map(|view| (view.mailbox, view)).collect();
     let sizes = round.facts.seen.iter().filter(|seen| seen.dump);

@@ -1,13 +1,13 @@
 //! Invariants 21 and 22: a client that resynchronises its cache ends up with the server's state (RFC 7162 §3.2).
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::names::Key;
 use crate::replay::MISSING;
 use crate::report::Findings;
 
 /// Compares resynchronised caches with full fetches. An expunged message that is still cached was either never reported
 /// (21), or was expunged before the server announced a HIGHESTMODSEQ that should have covered it (22).
-pub fn rebuilt(round: &Round<'_>, findings: &mut Findings) {
+pub fn rebuilt(round: &CheckInput<'_>, findings: &mut Findings) {
     for resynced in &round.facts.resynced {
         if resynced.why != MISSING {
             findings.add(
@@ -32,7 +32,7 @@ pub fn rebuilt(round: &Round<'_>, findings: &mut Findings) {
     }
 }
 
-fn may_end_after(round: &Round<'_>, key: Key, time: u64) -> bool {
+fn may_end_after(round: &CheckInput<'_>, key: Key, time: u64) -> bool {
     let mut removals = round.facts.removals_of(round.carry, key);
     let reported = round.facts.gone.get(&key).is_some_and(|(at, _)| *at < time);
     !reported && removals.any(|removal| removal.span.completed >= time)

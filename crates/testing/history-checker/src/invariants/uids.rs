@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Tokens;
 use crate::carry::HighWaterMarks;
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::{Origin, Timeline};
 use crate::names::{Account, Accounts, Key, Mailbox};
 use crate::record::{Command, Outcome};
@@ -12,7 +12,7 @@ use crate::report::Findings;
 use crate::response::Response;
 
 /// Invariants 2, 3 and 6: a UID permanently identifies one message. Returns the token of each UID.
-pub fn identities(round: &Round<'_>, findings: &mut Findings) -> Tokens {
+pub fn identities(round: &CheckInput<'_>, findings: &mut Findings) -> Tokens {
     let mut tokens: Tokens = round
         .carry
         .live
@@ -83,7 +83,7 @@ pub fn identities(round: &Round<'_>, findings: &mut Findings) -> Tokens {
 }
 
 /// Invariant 1: UIDs ascend in commit order.
-pub fn order(round: &Round<'_>, findings: &mut Findings) {
+pub fn order(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut timelines: BTreeMap<Mailbox, Timeline> = BTreeMap::new();
     for creation in &round.facts.creations {
         let timeline = timelines.entry(creation.key.mailbox).or_default();
@@ -102,7 +102,7 @@ pub fn order(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Invariant 4: UIDNEXT exceeds all UIDs, never decreases, and increases only when a message is added.
-pub fn next(round: &Round<'_>, findings: &mut Findings) {
+pub fn next(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut above: BTreeMap<Mailbox, Timeline> = BTreeMap::new();
     let facts = round.facts;
     let given = facts
@@ -149,7 +149,7 @@ pub fn next(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Checks that enough messages can have been added to explain UIDNEXT.
-fn bounded(round: &Round<'_>, mailbox: Mailbox, (next, record): (u64, usize), findings: &mut Findings) {
+fn bounded(round: &CheckInput<'_>, mailbox: Mailbox, (next, record): (u64, usize), findings: &mut Findings) {
     let facts = round.facts;
     let begin = round.carry.marks.get(&mailbox).map_or(1, |marks| marks.uid_next);
     let given: BTreeSet<Key> = facts
@@ -180,7 +180,7 @@ fn bounded(round: &Round<'_>, mailbox: Mailbox, (next, record): (u64, usize), fi
 }
 
 /// Returns the counters of the final dump.
-pub fn marks(round: &Round<'_>) -> BTreeMap<Mailbox, HighWaterMarks> {
+pub fn marks(round: &CheckInput<'_>) -> BTreeMap<Mailbox, HighWaterMarks> {
     let mut marks: BTreeMap<Mailbox, HighWaterMarks> = BTreeMap::new();
     for counters in round.facts.counters.iter().filter(|counters| counters.dump) {
         let marks = marks.entry(counters.mailbox).or_default();
@@ -194,7 +194,7 @@ type Known = BTreeMap<(String, Account, String), u32>;
 type Ever = BTreeMap<(Account, String), BTreeSet<u32>>;
 
 /// Invariants 3, 5 and 15: a mailbox keeps its UIDVALIDITY, even across RENAME, and a name never reuses one.
-pub fn validities(round: &Round<'_>, accounts: &mut Accounts, findings: &mut Findings) -> (Known, Ever) {
+pub fn validities(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Findings) -> (Known, Ever) {
     let mut known = round.carry.known_names.clone();
     let mut ever = round.carry.validities.clone();
     let mut new: BTreeSet<(String, Account, String)> = BTreeSet::new();

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::Round;
+use crate::check::CheckInput;
 use crate::facts::{Counters, View};
 use crate::names::{Key, Mailbox};
 use crate::report::Findings;
@@ -25,7 +25,7 @@ struct Lifetime {
 
 type Lifetimes = BTreeMap<Mailbox, BTreeMap<u32, Lifetime>>;
 
-fn lifetimes(round: &Round<'_>) -> Lifetimes {
+fn lifetimes(round: &CheckInput<'_>) -> Lifetimes {
     let mut lifetimes = Lifetimes::new();
     let carried = round.carry.live.keys().map(|key| (*key, 0, 0));
     let made = round.facts.creations.iter();
@@ -54,7 +54,7 @@ fn lifetimes(round: &Round<'_>) -> Lifetimes {
 }
 
 /// Invariants 25 and 27: a read sees every earlier acknowledged message, and none that was reported as expunged.
-pub fn fresh(round: &Round<'_>, findings: &mut Findings) {
+pub fn fresh(round: &CheckInput<'_>, findings: &mut Findings) {
     let lifetimes = lifetimes(round);
     let empty = BTreeMap::new();
     for view in &round.facts.views {
@@ -86,7 +86,12 @@ pub fn fresh(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Invariant 3: a message that was absent from the last dump does not reappear.
-fn resurrected(round: &Round<'_>, view: &View, lifetimes: &BTreeMap<u32, Lifetime>, findings: &mut Findings) {
+fn resurrected(
+    round: &CheckInput<'_>,
+    view: &View,
+    lifetimes: &BTreeMap<u32, Lifetime>,
+    findings: &mut Findings,
+) {
     let marks = round.carry.marks.get(&view.mailbox);
     let next = marks.map_or(0, |marks| marks.uid_next);
     let mut old = view
@@ -104,7 +109,7 @@ fn resurrected(round: &Round<'_>, view: &View, lifetimes: &BTreeMap<u32, Lifetim
 }
 
 /// Invariant 27: all proxies agree when no write is in progress.
-fn proxies_agree(round: &Round<'_>, findings: &mut Findings) {
+fn proxies_agree(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut shown: BTreeMap<Mailbox, &View> = BTreeMap::new();
     for view in round.facts.views.iter().filter(|view| view.dump) {
         let first = *shown.entry(view.mailbox).or_insert(view);
@@ -117,7 +122,7 @@ fn proxies_agree(round: &Round<'_>, findings: &mut Findings) {
 
 /// Invariant 26: FETCH omits only expunged messages. An expunge from an earlier round may still be reported in this
 /// one.
-pub fn omitted(round: &Round<'_>, findings: &mut Findings) {
+pub fn omitted(round: &CheckInput<'_>, findings: &mut Findings) {
     let made: BTreeSet<Key> = round.facts.creations.iter().map(|made| made.key).collect();
     for (key, span) in &round.facts.unanswered {
         let is_known = round.carry.live.contains_key(key) || made.contains(key);
@@ -132,7 +137,7 @@ pub fn omitted(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Invariant 29: a message is recent in at most one session (RFC 3501 §2.3.2).
-pub fn recent(round: &Round<'_>, findings: &mut Findings) {
+pub fn recent(round: &CheckInput<'_>, findings: &mut Findings) {
     for (key, sessions) in recent_now(round) {
         if sessions.len() > 1 && round.facts.recent.contains_key(&key) {
             findings.add(29, format!("{key} is recent in {sessions:?}"), []);
@@ -141,7 +146,7 @@ pub fn recent(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Returns the sessions that have seen each message as recent so far.
-pub fn recent_now(round: &Round<'_>) -> BTreeMap<Key, BTreeSet<(String, u32)>> {
+pub fn recent_now(round: &CheckInput<'_>) -> BTreeMap<Key, BTreeSet<(String, u32)>> {
     let mut all = round.carry.recent.clone();
     all.retain(|key, _| round.carry.live.contains_key(key));
     for (key, sessions) in &round.facts.recent {
@@ -151,7 +156,7 @@ pub fn recent_now(round: &Round<'_>) -> BTreeMap<Key, BTreeSet<(String, u32)>> {
 }
 
 /// Invariant 31: STATUS reports a state that existed, and a HIGHESTMODSEQ identifies one state.
-pub fn status(round: &Round<'_>, findings: &mut Findings) {
+pub fn status(round: &CheckInput<'_>, findings: &mut Findings) {
     let lifetimes = lifetimes(round);
     let empty = BTreeMap::new();
     let mut states: BTreeMap<(Mailbox, u64), &Counters> = BTreeMap::new();
@@ -187,7 +192,7 @@ pub fn status(round: &Round<'_>, findings: &mut Findings) {
 }
 
 /// Returns the lower and upper bounds on the message count.
-fn bounds(round: &Round<'_>, counters: &Counters, lifetimes: &BTreeMap<u32, Lifetime>) -> (u64, u64) {
+fn bounds(round: &CheckInput<'_>, counters: &Counters, lifetimes: &BTreeMap<u32, Lifetime>) -> (u64, u64) {
     let span = counters.span;
     // The contents are unknown until the first dump.
     if !round.carry.marks.contains_key(&counters.mailbox) {

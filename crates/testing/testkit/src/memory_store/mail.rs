@@ -17,8 +17,8 @@ use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
 use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail, store_content};
 use mailstore::query::{
-    ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
-    MailboxTree, MessageParts, Quota,
+    ContentChunk, ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary, MailboxTree,
+    MessageParts, Quota, ReadPermit,
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
@@ -305,13 +305,13 @@ impl Mail for MemoryStore {
                 summary: summary(&record.blob),
                 uidl: uidls.remove(&record.uid),
                 record,
-                ticket: None,
+                permit: None,
             });
             let answers: Vec<_> = answers.collect();
             let batches = answers.chunks(BATCH).map(|batch| {
                 let mut batch = batch.to_vec();
                 if let Some(last) = batch.last_mut() {
-                    last.ticket = parts.ticket.then(|| Bytes::from_static(b"ticket"));
+                    last.permit = parts.permit.then(|| Bytes::from_static(b"permit"));
                 }
                 Ok(batch)
             });
@@ -343,14 +343,14 @@ impl Mail for MemoryStore {
         })
     }
 
-    async fn content_by_ticket(
+    async fn content_by_permit(
         &self,
         caller: &Caller,
         mailbox: MailboxId,
-        _: ContentTicket,
+        _: ReadPermit,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        // A ticket grants read access regardless of who owns the mail.
+        // A permit grants read access regardless of who owns the mail.
         let owner = Caller {
             actor: caller.owner,
             ..caller.clone()
@@ -402,7 +402,7 @@ impl Mail for MemoryStore {
                     message: FetchedMessage {
                         summary: state.summaries.get(&record.blob).cloned(),
                         record,
-                        ticket: Some(Bytes::from_static(b"ticket")),
+                        permit: Some(Bytes::from_static(b"permit")),
                         uidl: None,
                     },
                 }))

@@ -15,7 +15,7 @@ use mailstore::{BlobId, StoreError};
 use tokio::task::{JoinError, JoinSet};
 use tracing::Instrument;
 
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 
 /// Maximum bytes being uploaded while another message arrives. A larger message is uploaded alone, so an account never
 /// needs more spool space than its largest message. Each counts as at least one chunk, which limits concurrent uploads
@@ -34,7 +34,7 @@ pub(super) struct Received {
 
 /// The messages received by an APPEND. Dropping it leaves nothing in the storage.
 pub(super) struct AppendBatch {
-    store: Arc<AccountStore>,
+    store: Arc<AccountHandle>,
     /// Total bytes of all messages so far.
     pub(super) bytes: u64,
     /// The largest size already checked with the storage.
@@ -55,7 +55,7 @@ type Stored = Result<(usize, NewMessage), StoreError>;
 
 impl AppendBatch {
     /// Creates an empty batch.
-    pub(super) fn new(store: Arc<AccountStore>, load: BufferUsage) -> Self {
+    pub(super) fn new(store: Arc<AccountHandle>, load: BufferUsage) -> Self {
         Self {
             store,
             bytes: 0,
@@ -152,7 +152,7 @@ fn storing_bytes(bytes: u64) -> u64 {
 }
 
 impl Received {
-    async fn store(self, store: Arc<AccountStore>) -> Result<StoredBlob, StoreError> {
+    async fn store(self, store: Arc<AccountHandle>) -> Result<StoredBlob, StoreError> {
         let upload = match self.upload {
             Some(upload) => upload,
             None => store.upload(self.bytes).await?,

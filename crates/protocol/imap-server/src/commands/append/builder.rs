@@ -8,7 +8,7 @@ use mailstore::ports::{BlobUpload, push_content};
 use mailstore::{Rejection, StoreError};
 
 use super::batch::Received;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::connection::location::MailboxLocation;
 
 /// What decides whether a message fits into the storage quota, in bytes.
@@ -23,7 +23,7 @@ pub(super) struct QuotaRoom {
 
 /// A partly assembled message. Dropping it leaves nothing in the storage.
 pub(super) struct MessageBuilder {
-    store: Arc<AccountStore>,
+    store: Arc<AccountHandle>,
     mailbox: MailboxName,
     /// Maximum size in bytes.
     bytes_max: u64,

@@ -13,7 +13,7 @@ use mailstore::{ModSeq, StoreError, Uid, UidSet};
 use super::batch::{AppendBatch, Received};
 use super::builder::MessageBuilder;
 use super::{Destination, refuse};
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::commands::fetch::SectionReader;
 use crate::commands::urlauth;
 use crate::completion::{Code, Completion, Disconnect, Failure};
@@ -183,7 +183,7 @@ fn fetch_item_of(url: MessageUrl) -> FetchItem {
 async fn mailbox_of(
     connection: &mut Connection,
     url: &MessageUrl,
-) -> Result<Option<(Arc<AccountStore>, MailboxRef)>, Failure> {
+) -> Result<Option<(Arc<AccountHandle>, MailboxRef)>, Failure> {
     if let Some(name) = &url.mailbox {
         return match connection.location(name).await {
             Ok(location) => Ok(Some((location.store, MailboxRef::Name(location.name)))),

@@ -9,7 +9,7 @@ use mailstore::reply::Appended;
 use mailstore::{MailboxId, Rejection, StoreError, Uid, UidSet};
 
 use super::check_permitted;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::commands::{copy, message_set, uid_required};
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
@@ -23,7 +23,7 @@ pub(super) struct ReplacedMessage {
 
 impl ReplacedMessage {
     /// Returns its size in bytes.
-    pub(super) async fn bytes(&self, store: &AccountStore) -> Result<u64, StoreError> {
+    pub(super) async fn bytes(&self, store: &AccountHandle) -> Result<u64, StoreError> {
         let only = UidSet::range(self.uid, self.uid);
         let mut batches = store
             .messages(self.mailbox, &only, MessageParts::default())

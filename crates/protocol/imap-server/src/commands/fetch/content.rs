@@ -8,7 +8,7 @@ use mail_message::{Span, SummaryRef};
 use mailstore::chunks::CHUNK_BYTES;
 use mailstore::message::MessageRecord;
 use mailstore::ports::content::{extend_without_nul, has_nul};
-use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage};
+use mailstore::query::{ContentChunk, FetchedMessage, ReadPermit};
 use mailstore::{StoreError, Uid, UidSet};
 use smallvec::SmallVec;
 
@@ -155,7 +155,7 @@ async fn write_batch(
     let mut reader = ContentReader::new(
         connection.store()?,
         selected.mailbox,
-        ContentTicket::of(&batch),
+        ReadPermit::of(&batch),
         ranges.collect(),
     )
     .with_prefetched(content);

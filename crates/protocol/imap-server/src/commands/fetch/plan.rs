@@ -96,7 +96,7 @@ impl Plan {
     pub(crate) fn message_parts(&self) -> MessageParts {
         MessageParts {
             summary: self.needs_summary(),
-            ticket: !self.sections.is_empty(),
+            permit: !self.sections.is_empty(),
             uidl: false,
         }
     }

@@ -7,20 +7,20 @@ use std::time::Duration;
 use futures::StreamExt;
 use mail_message::Span;
 use mailstore::ports::{BoxStream, Caller};
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
+use mailstore::query::{ContentChunk, ContentRange, ReadPermit};
 use mailstore::{MailboxId, Rejection, StoreError};
 use tokio::time::Instant;
 
 use super::pieces::{self, Piece};
 use super::prefetch::PrefetchedContent;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::commands::urlauth::SignedUrl;
 use crate::status;
 
 /// Maximum bytes to read and discard, which is faster than a new request.
 const DISCARD_BYTES_MAX: u32 = 256 * 1024;
-/// A failure with a ticket of this age may be due to its expiry.
-const TICKET_AGE_MAX: Duration = Duration::from_secs(30);
+/// A failure with a permit of this age may be due to its expiry.
+const PERMIT_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Whether a requested message's content can be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,11 +44,11 @@ pub(super) enum Extent {
 
 /// Reads ranges sequentially.
 pub(super) struct ContentReader {
-    store: Arc<AccountStore>,
+    store: Arc<AccountHandle>,
     mailbox: MailboxId,
     /// Authorizes reading from any replica, if the leader issued one.
-    ticket: Option<ContentTicket>,
-    /// The URL that the ticket is for, and when it was last resolved. Its holder cannot read the message without a ticket.
+    permit: Option<ReadPermit>,
+    /// The URL that the permit is for, and when it was last resolved. Its holder cannot read the message without a permit.
     url: Option<(SignedUrl, Instant)>,
     /// The remaining ranges; the first shrinks as its bytes arrive.
     rest: VecDeque<ContentRange>,
@@ -62,16 +62,16 @@ pub(super) struct ContentReader {
 
 impl ContentReader {
     pub(super) fn new(
-        store: Arc<AccountStore>,
+        store: Arc<AccountHandle>,
         mailbox: MailboxId,
-        ticket: Option<ContentTicket>,
+        permit: Option<ReadPermit>,
         ranges: Vec<ContentRange>,
     ) -> Self {
         Self {
             caller: store.caller(),
             store,
             mailbox,
-            ticket,
+            permit,
             url: None,
             rest: ranges.into(),
             stream: None,
@@ -85,7 +85,7 @@ impl ContentReader {
         Self { prefetched, ..self }
     }
 
-    /// Lets the reader renew its ticket, which a slow client's read can outlast.
+    /// Lets the reader renew its permit, which a slow client's read can outlast.
     pub(super) fn authorized_by(self, url: SignedUrl) -> Self {
         Self {
             url: Some((url, Instant::now())),
@@ -198,10 +198,10 @@ impl ContentReader {
                 None => {
                     let ranges: Vec<_> = self.rest.iter().copied().collect();
                     self.caller = self.store.caller();
-                    let stream = match &self.ticket {
-                        Some(ticket) => {
+                    let stream = match &self.permit {
+                        Some(permit) => {
                             self.store
-                                .content_by_ticket(self.mailbox, ticket, &ranges)
+                                .content_by_permit(self.mailbox, permit, &ranges)
                                 .await?
                         }
                         None => self.store.content(self.mailbox, &ranges).await?,
@@ -218,21 +218,21 @@ impl ContentReader {
                 Some(Err(StoreError::Unauthorized)) if self.store.has_renewed(&self.caller) => {
                     self.stream = None;
                 }
-                Some(Err(error)) => self.renew_ticket(error).await?,
+                Some(Err(error)) => self.renew_permit(error).await?,
                 None => return Err(StoreError::unavailable("content stream ended prematurely")),
             }
         }
     }
 
-    /// Continues with a new ticket if an expired one may have caused the error, and otherwise returns it.
-    async fn renew_ticket(&mut self, error: StoreError) -> Result<(), StoreError> {
+    /// Continues with a new permit if an expired one may have caused the error, and otherwise returns it.
+    async fn renew_permit(&mut self, error: StoreError) -> Result<(), StoreError> {
         let url = self.url.as_mut();
-        let Some((url, resolved)) = url.filter(|(_, resolved)| resolved.elapsed() >= TICKET_AGE_MAX) else {
+        let Some((url, resolved)) = url.filter(|(_, resolved)| resolved.elapsed() >= PERMIT_AGE_MAX) else {
             return Err(error);
         };
         *resolved = Instant::now();
         let linked = self.store.open_link(&url.link, &url.token).await?.ok_or(error)?;
-        self.ticket = ContentTicket::of(&[linked.message]);
+        self.permit = ReadPermit::of(&[linked.message]);
         self.stream = None;
         Ok(())
     }

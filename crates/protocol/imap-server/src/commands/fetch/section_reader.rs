@@ -5,14 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use imap_wire::types::FetchItem;
-use mailstore::query::{ContentTicket, FetchedMessage, MessageParts};
+use mailstore::query::{FetchedMessage, MessageParts, ReadPermit};
 use mailstore::{MailboxId, StoreError, Uid, UidSet};
 
 use super::content::read_summary;
 use super::pieces::{self, Piece};
 use super::plan::Plan;
 use super::reader::ContentReader;
-use crate::account_store::AccountStore;
+use crate::account_handle::AccountHandle;
 use crate::commands::urlauth::AuthorizedMessage;
 
 /// The bytes that FETCH would return for one section, read lazily.
@@ -24,7 +24,7 @@ pub(in crate::commands) struct SectionReader {
 impl SectionReader {
     /// Finds a section; `None` if there is no such message or part.
     pub(in crate::commands) async fn open(
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         mailbox: MailboxId,
         uid: Uid,
         section: FetchItem,
@@ -32,7 +32,7 @@ impl SectionReader {
         let plan = Plan::new(&[section]);
         let parts = MessageParts {
             summary: plan.needs_summary(),
-            ticket: true,
+            permit: true,
             uidl: false,
         };
         let mut batches = store.messages(mailbox, &UidSet::range(uid, uid), parts).await?;
@@ -56,7 +56,7 @@ impl SectionReader {
     }
 
     async fn of(
-        store: &Arc<AccountStore>,
+        store: &Arc<AccountHandle>,
         mailbox: MailboxId,
         batch: &[FetchedMessage],
         plan: &Plan,
@@ -72,7 +72,7 @@ impl SectionReader {
         };
         let found = pieces::pieces(plan, fetched.record.size, summary);
         let ranges = pieces::ranges(fetched.record.uid, &found).collect();
-        let mut reader = ContentReader::new(Arc::clone(store), mailbox, ContentTicket::of(batch), ranges);
+        let mut reader = ContentReader::new(Arc::clone(store), mailbox, ReadPermit::of(batch), ranges);
         let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
         let buffered = match found.first() {
             Some(Piece::Content(_)) => {

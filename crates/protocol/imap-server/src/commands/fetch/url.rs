@@ -8,7 +8,7 @@ use imap_wire::types::{FetchItem, MessageUrl};
 use mail_message::{SummaryRef, decoded_structure};
 use mailstore::StoreError;
 use mailstore::ports::content::extend_without_nul;
-use mailstore::query::ContentTicket;
+use mailstore::query::ReadPermit;
 
 use super::content::{abort_response, read_summary, stream};
 use super::decoded;
@@ -104,12 +104,12 @@ fn section(url: &MessageUrl, content: Option<UrlContent>) -> FetchItem {
 
 fn reader(authorized: &AuthorizedMessage, pieces: &[Piece]) -> ContentReader {
     let message = &authorized.linked.message;
-    let ticket = ContentTicket::of(std::slice::from_ref(message));
+    let permit = ReadPermit::of(std::slice::from_ref(message));
     let ranges = pieces::ranges(message.record.uid, pieces).collect();
     ContentReader::new(
         Arc::clone(&authorized.store),
         authorized.linked.mailbox,
-        ticket,
+        permit,
         ranges,
     )
     .authorized_by(authorized.url.clone())

@@ -250,7 +250,7 @@ impl Restorer {
             .record_if_supported(CatchUpStep::Narrow(Awaited {
                 released: &state.awaited.released & &missing,
                 addresses: Some(missing),
-                accounts: (backups.store.feature_level() >= FeatureLevel::DOUBTS)
+                accounts: (backups.store.feature_level() >= FeatureLevel::CATCH_UP_BY_ACCOUNT)
                     .then(|| pass.failed.into_inner()),
                 domains,
             }))

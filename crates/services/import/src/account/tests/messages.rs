@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn second_source_with_the_same_uidvalidity_only_adds() {
-    for level in [FeatureLevel::SCRIPTS, FeatureLevel::SAFEGUARDS] {
+    for level in [FeatureLevel::SCRIPTS, FeatureLevel::DELIVERY_FALLBACKS] {
         let fixture = Fixture::start(level).await;
         fixture.maildir("one", &THREE);
         fixture.maildir("two", &[(1, "x"), (2, "y")]);
@@ -27,7 +27,7 @@ async fn second_source_with_the_same_uidvalidity_only_adds() {
 /// RFC 9051 §2.3.1.1.
 #[tokio::test(start_paused = true)]
 async fn late_message_is_not_numbered_below_uidnext() {
-    for level in [FeatureLevel::SCRIPTS, FeatureLevel::SAFEGUARDS] {
+    for level in [FeatureLevel::SCRIPTS, FeatureLevel::DELIVERY_FALLBACKS] {
         let mut fixture = Fixture::start(level).await;
         fixture.maildir("old", &THREE);
         fixture.import("old").await;

@@ -426,7 +426,7 @@ async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String
         broken: BTreeSet::new(),
         trace: Vec::new(),
         passed_on: 0,
-        has_jmap: level >= FeatureLevel::IDENTITIES,
+        has_jmap: level >= FeatureLevel::VERSION_0_2,
     };
     let steps = async {
         for name in DOMAINS {
@@ -465,7 +465,7 @@ async fn model_finds_mail_for_former_holders_at_the_previous_level() {
     .into();
     let mut found = BTreeSet::new();
     for seed in 0..20 {
-        found.append(&mut run(seed, FeatureLevel::BORDERS).await.0);
+        found.append(&mut run(seed, FeatureLevel::CUSTOMER_BORDERS).await.0);
         if found.is_superset(&expected) {
             return;
         }

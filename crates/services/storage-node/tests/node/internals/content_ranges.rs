@@ -1,6 +1,6 @@
 use mailstore::BlobId;
 use mailstore::ids::Uid;
-use mailstore::query::{ContentRange, TicketMessage};
+use mailstore::query::{ContentRange, PermittedMessage};
 use storage_node::internals::{CHUNK_BYTES, LocatedRange, PORTION_BYTES, Part, Portions};
 
 fn located(index: u32, size: Option<u32>, (offset, length): (u32, u32)) -> LocatedRange {
@@ -8,7 +8,7 @@ fn located(index: u32, size: Option<u32>, (offset, length): (u32, u32)) -> Locat
     let blob = BlobId([0; 32]);
     LocatedRange {
         index,
-        message: size.map(|size| TicketMessage { uid, blob, size }),
+        message: size.map(|size| PermittedMessage { uid, blob, size }),
         range: ContentRange { uid, offset, length },
     }
 }

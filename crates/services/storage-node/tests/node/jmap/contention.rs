@@ -111,7 +111,7 @@ async fn concurrent_patches_of_a_mailbox_keep_each_others_properties() {
 
 #[tokio::test(start_paused = true)]
 async fn the_stepwise_path_works_below_feature_level_13_and_for_older_proxies() {
-    for level in [FeatureLevel::IDENTITIES, FeatureLevel::NEWEST] {
+    for level in [FeatureLevel::VERSION_0_2, FeatureLevel::NEWEST] {
         let mut site = Site::adjusted(3, true, |world| {
             world.proxies.edit_stepwise();
             for name in world.names().to_vec() {

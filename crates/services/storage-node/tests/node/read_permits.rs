@@ -1,10 +1,10 @@
-//! Content tickets: signed by the leader, accepted by any replica for a minute, and usable only by their holder.
+//! Read permits: signed by the leader, accepted by any replica for a minute, and usable only by their holder.
 
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use mailstore::ports::{BoxStream, Caller, Mail};
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket, MessageParts};
+use mailstore::query::{ContentChunk, ContentRange, MessageParts, ReadPermit};
 use mailstore::{MailboxId, StoreError};
 use simulation::Session;
 use storage_node::Node;
@@ -14,16 +14,16 @@ use crate::support::{PASSWORD, inbox, mail, mailbox_id, no_flags, uid, uids, wor
 
 const PARTS: MessageParts = MessageParts {
     summary: false,
-    ticket: true,
+    permit: true,
     uidl: false,
 };
 
-/// Returns the leader's ticket for the first message of INBOX.
-async fn ticket(session: &Session, node: &dyn Mail) -> ContentTicket {
+/// Returns the leader's permit for the first message of INBOX.
+async fn permit(session: &Session, node: &dyn Mail) -> ReadPermit {
     let mailbox = mailbox_id(session, "INBOX").await;
     let batches = node.messages(&session.caller, mailbox, uids(&[1]), PARTS).await;
     let batches: Vec<_> = batches.expect("a stream").try_collect().await.expect("read");
-    ContentTicket::of(&batches.concat()).expect("a ticket")
+    ReadPermit::of(&batches.concat()).expect("a permit")
 }
 
 fn whole(number: u32) -> Vec<ContentRange> {
@@ -41,21 +41,16 @@ async fn collect_content(
     Ok(chunks.iter().flat_map(|chunk| chunk.bytes.to_vec()).collect())
 }
 
-async fn read(
-    node: &Node,
-    caller: &Caller,
-    ticket: &ContentTicket,
-    number: u32,
-) -> Result<Vec<u8>, StoreError> {
+async fn read(node: &Node, caller: &Caller, permit: &ReadPermit, number: u32) -> Result<Vec<u8>, StoreError> {
     collect_content(
-        node.content_by_ticket(caller, MailboxId(0), ticket.clone(), whole(number))
+        node.content_by_permit(caller, MailboxId(0), permit.clone(), whole(number))
             .await,
     )
     .await
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_replica_serves_ticket_or_reports_missing_content() {
+async fn every_replica_serves_permit_or_reports_missing_content() {
     let (world, mut session) = three_nodes().await;
     let message = mail("one", &"text ".repeat(50_000));
     session
@@ -65,22 +60,22 @@ async fn every_replica_serves_ticket_or_reports_missing_content() {
     // Wait for the follower that was not part of the quorum.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let router = world.router();
-    let ticket = ticket(&session, &*router).await;
+    let permit = permit(&session, &*router).await;
     let node = |name: &str| world.running(name).expect("the node is running").node.clone();
     for name in MACHINES {
-        let read = read(&node(name), &session.caller, &ticket, 1).await;
+        let read = read(&node(name), &session.caller, &permit, 1).await;
         assert_eq!(read.as_ref(), Ok(&message), "{name}");
     }
     for (lacking, name) in MACHINES.into_iter().enumerate() {
         let mailbox = mailbox_id(&session, "INBOX").await;
-        let by_router = router.content_by_ticket(&session.caller, mailbox, ticket.clone(), whole(1));
+        let by_router = router.content_by_permit(&session.caller, mailbox, permit.clone(), whole(1));
         assert_eq!(
             collect_content(by_router.await).await.as_ref(),
             Ok(&message),
             "{lacking} lack it"
         );
         lose_content(world.running(name).expect("the node is running"));
-        let lost = read(&node(name), &session.caller, &ticket, 1).await;
+        let lost = read(&node(name), &session.caller, &permit, 1).await;
         assert_eq!(lost, Err(StoreError::ContentUnavailable));
     }
 }
@@ -98,15 +93,15 @@ async fn whole_chunks_travel_packed_and_every_range_reads_the_same() {
     // Wait for the follower that was not part of the quorum.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let (router, mailbox) = (world.router(), mailbox_id(&session, "INBOX").await);
-    let ticket = ticket(&session, &*router).await;
+    let permit = permit(&session, &*router).await;
     for name in MACHINES {
-        let packed = ContentTicket {
+        let packed = ReadPermit {
             accepts_packed: true,
-            ..ticket.clone()
+            ..permit.clone()
         };
         let node = &world.running(name).expect("the node is running").node;
         let chunks = node
-            .content_by_ticket(&session.caller, mailbox, packed, whole(1))
+            .content_by_permit(&session.caller, mailbox, packed, whole(1))
             .await;
         let chunks: Vec<_> = chunks.expect("a stream").try_collect().await.expect("read");
         let sizes: Vec<_> = chunks.iter().map(|chunk| chunk.unpacked_size).collect();
@@ -124,7 +119,7 @@ async fn whole_chunks_travel_packed_and_every_range_reads_the_same() {
             offset,
             length,
         }];
-        let read = router.content_by_ticket(&session.caller, mailbox, ticket.clone(), range);
+        let read = router.content_by_permit(&session.caller, mailbox, permit.clone(), range);
         let expected = message
             .iter()
             .copied()
@@ -138,7 +133,7 @@ async fn whole_chunks_travel_packed_and_every_range_reads_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ticket_grants_only_its_signed_messages() {
+async fn permit_grants_only_its_signed_messages() {
     let (world, mut session) = world().await;
     world
         .add_account("other@example.org", PASSWORD)
@@ -158,13 +153,13 @@ async fn ticket_grants_only_its_signed_messages() {
         .await
         .expect("appended");
     let node = world.first_running().node.clone();
-    let (mine, theirs) = (ticket(&session, &node).await, ticket(&other, &node).await);
+    let (mine, theirs) = (permit(&session, &node).await, permit(&other, &node).await);
     let refused = Err(StoreError::Unauthorized);
     assert_eq!(read(&node, &session.caller, &mine, 1).await, Ok(own));
-    // Another user's ticket, and one's own ticket for another user's content.
+    // Another user's permit, and one's own permit for another user's content.
     assert_eq!(read(&node, &session.caller, &theirs, 1).await, refused);
     assert_eq!(read(&node, &other.caller, &mine, 1).await, refused);
-    let swapped = ContentTicket {
+    let swapped = ReadPermit {
         messages: theirs.messages.clone(),
         ..mine.clone()
     };
@@ -172,15 +167,15 @@ async fn ticket_grants_only_its_signed_messages() {
     let mut longer = mine.clone();
     longer.messages.extend(theirs.messages);
     assert_eq!(read(&node, &session.caller, &longer, 1).await, refused);
-    // A message that the ticket does not name.
+    // A message that the permit does not name.
     assert_eq!(read(&node, &session.caller, &mine, 2).await, refused);
-    // Another process, and a session's token in place of a ticket.
+    // Another process, and a session's token in place of a permit.
     let stolen = Caller {
         presenter: "proxy-2".into(),
         ..session.caller.clone()
     };
     assert_eq!(read(&node, &stolen, &mine, 1).await, refused);
-    let token = ContentTicket {
+    let token = ReadPermit {
         signed: session.caller.token.clone(),
         ..mine.clone()
     };
@@ -188,7 +183,7 @@ async fn ticket_grants_only_its_signed_messages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ticket_expires_after_a_minute() {
+async fn permit_expires_after_a_minute() {
     let (world, mut session) = world().await;
     let message = mail("one", "text");
     session
@@ -196,18 +191,18 @@ async fn ticket_expires_after_a_minute() {
         .await
         .expect("appended");
     let node = world.first_running().node.clone();
-    let ticket = ticket(&session, &node).await;
+    let permit = permit(&session, &node).await;
     tokio::time::advance(Duration::from_secs(59)).await;
     assert_eq!(
-        read(&node, &session.caller, &ticket, 1).await,
+        read(&node, &session.caller, &permit, 1).await,
         Ok(message.clone())
     );
     tokio::time::advance(Duration::from_secs(1)).await;
-    let late = read(&node, &session.caller, &ticket, 1).await;
+    let late = read(&node, &session.caller, &permit, 1).await;
     assert_eq!(late, Err(StoreError::Unauthorized));
     // The router then falls back to the leader.
     let mailbox = mailbox_id(&session, "INBOX").await;
     let router = world.router();
-    let late = router.content_by_ticket(&session.caller, mailbox, ticket, whole(1));
+    let late = router.content_by_permit(&session.caller, mailbox, permit, whole(1));
     assert_eq!(collect_content(late.await).await, Ok(message));
 }

@@ -13,8 +13,8 @@ use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
 use mailstore::ports::{BlobUpload, BoxStream, Caller};
 use mailstore::query::{
-    ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
-    MailboxTree, MessageParts, Quota,
+    ContentChunk, ContentRange, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary, MailboxTree,
+    MessageParts, Quota, ReadPermit,
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
@@ -30,13 +30,13 @@ use crate::services::Services;
 ///
 /// The ports find the leader and retry transient failures under the same request id. The client sees the loss of a
 /// storage node as a slow command, and an error from a port is final.
-pub(crate) struct AccountStore {
+pub(crate) struct AccountHandle {
     services: Arc<Services>,
     account: AccountId,
     session: Arc<StorageSession>,
 }
 
-impl AccountStore {
+impl AccountHandle {
     pub(crate) fn new(services: Arc<Services>, session: StorageSession) -> Self {
         Self {
             services,
@@ -292,16 +292,16 @@ impl AccountStore {
         .map(|items| traced_stream("content", items))
     }
 
-    /// Like [`content`](Self::content), using a ticket that was returned with the messages.
-    pub(crate) async fn content_by_ticket(
+    /// Like [`content`](Self::content), using a permit that was returned with the messages.
+    pub(crate) async fn content_by_permit(
         &self,
         mailbox: MailboxId,
-        ticket: &ContentTicket,
+        permit: &ReadPermit,
         ranges: &[ContentRange],
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         let mail = &self.services.mail;
         self.call("content", |caller| async move {
-            mail.content_by_ticket(&caller, mailbox, ticket.clone(), ranges.to_vec())
+            mail.content_by_permit(&caller, mailbox, permit.clone(), ranges.to_vec())
                 .await
         })
         .await
