@@ -13,6 +13,7 @@ mod purity;
 mod rfc;
 mod sizes;
 pub mod source;
+mod statements;
 mod tasks;
 mod test_code;
 mod waiver;
@@ -62,6 +63,7 @@ const RULES: &[(&str, Rule)] = &[
     ("purity", purity::check),
     ("sizes", sizes::check),
     ("names", names::check),
+    ("statements", statements::check),
     ("errors", errors::check),
     ("tasks", tasks::check),
     ("test-code", test_code::check),

@@ -37,7 +37,7 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     for user in [access.user.as_str(), injected] {
         client.refused(format!("LOGIN \"{user}\" wrong"));
     }
-    // Case 221: a phone repeats an old password.
+    // A phone that repeats an old password must not get its address banned.
     Imap::connect(access)
         .expect("a greeting")
         .refused(format!("LOGIN {} wrong", access.user));

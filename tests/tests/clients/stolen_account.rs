@@ -8,7 +8,7 @@ use cluster_tests::{Scratch, Server, ServerOptions, binary};
 
 use crate::script;
 
-/// Cases 220 and 249.
+/// The sending limit applies to each recipient of a submission, also with the master.cf of an earlier version.
 #[test]
 fn postfix_asks_before_each_recipient() {
     let listeners = MtaListeners::choose();
@@ -34,7 +34,7 @@ fn postfix_asks_before_each_recipient() {
     assert_eq!(submit(&postfix), "250 450 450 450 450 250 550 250 421 250 ");
 }
 
-/// Case 218.
+/// An import of a leaver's mail must not make the heir's account run the leaver's redirect.
 #[test]
 fn import_activates_the_script_of_another_user_only_on_request() {
     let (server, scratch, leaver, heir) = (Server::start(), Scratch::new(), ACCOUNTS[0], ACCOUNTS[1]);

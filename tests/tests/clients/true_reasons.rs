@@ -21,7 +21,7 @@ fn each_bounce_is_in_the_history() {
     check(&mail::message("late", "text"), "the account is removed");
 }
 
-/// Case 251.
+/// Removing a forward or a vacation reply must not suggest that a script's own have ended too.
 #[test]
 fn commands_name_the_scripts_that_go_on() {
     let server = Server::start();
@@ -61,7 +61,7 @@ fn commands_name_the_scripts_that_go_on() {
     assert!(server.admin_ok(&["sieve", "list", ALICE]).contains("imapsieve"));
 }
 
-/// Case 258.
+/// JMAP's cached login ends when the password changes in the identity source.
 #[test]
 fn jmap_follows_a_password_in_a_file() {
     let scratch = Scratch::new();

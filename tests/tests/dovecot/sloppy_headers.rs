@@ -88,7 +88,7 @@ fn evaluate<'a>(conditions: &'a [String], header: &str, sender: &str) -> [BTreeS
     })
 }
 
-/// Case 248.
+/// Sieve reads a malformed From field as Pigeonhole does, so migrated scripts keep their effect.
 #[test]
 fn address_and_header_tests_agree() {
     let conditions = Vec::from_iter(

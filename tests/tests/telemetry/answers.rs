@@ -19,7 +19,7 @@ fn ask(address: SocketAddr, request: &str) {
     stream.read_exact(&mut [0]).expect("an answer");
 }
 
-/// Case 261.
+/// An outage shows in the metrics of every path, also in one that has never failed before.
 #[test]
 fn each_failing_path_is_counted() {
     let listeners = MtaListeners::choose();

@@ -168,7 +168,7 @@ impl Source {
     }
 
     /// Returns the index of the bracket that closes the one at `open`.
-    fn closing(&self, open: usize) -> usize {
+    pub fn closing(&self, open: usize) -> usize {
         let mut depth = 0_usize;
         for at in open..self.tokens.len() {
             match self.text(at) {

@@ -280,7 +280,7 @@ mod tests {
         }
     }
 
-    /// Case 312.
+    /// The inflater can hold output after it has consumed all input, while the client waits for its answer.
     #[tokio::test(start_paused = true)]
     async fn command_that_ends_just_past_the_window_is_not_withheld() {
         for length in (32 * 1024 - 4..32 * 1024 + 300).step_by(3) {

@@ -108,7 +108,7 @@ impl Watch {
 mod tests {
     use super::*;
 
-    /// Case 295.
+    /// A short outage of the lookup must not disconnect the sessions of a master user.
     #[tokio::test(start_paused = true)]
     async fn failed_lookups_are_tolerated_as_long_as_a_token_lasts() {
         let (mut watch, master) = (

@@ -89,7 +89,7 @@ fn sort_by_distance(names: &mut [String], distance: impl Fn(&str) -> Option<Dura
 mod tests {
     use super::*;
 
-    /// Case 315.
+    /// The candidates are taken from the end, and replicas at a similar distance keep their order.
     #[test]
     fn nearest_replica_is_asked_first_and_neighbours_share_the_load() {
         for (micros, sorted) in [

@@ -32,7 +32,7 @@ async fn long_message_is_uploaded_in_bounded_chunks() {
     assert!(fake.log.piece_bytes_max.load(Ordering::SeqCst) <= 64 * 1024);
 }
 
-/// Case 316.
+/// Slow lookups overlap, so a distant storage delays a transaction once, and not for each recipient.
 #[tokio::test(start_paused = true)]
 async fn pipelined_recipients_are_looked_up_together_and_answered_in_order() {
     let mut client = Client::connect(&role(options(), &Fake::default()));

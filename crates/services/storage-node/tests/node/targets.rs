@@ -577,7 +577,7 @@ async fn unreachable_target_is_live() {
     assert!(bound.is_some() && found[0].reach.account() == bound, "{found:?}");
 }
 
-/// Case 291.
+/// The address of a forward's target may be a typing error, so whoever gets it later must not get the mail.
 #[tokio::test(start_paused = true)]
 async fn forward_never_goes_to_a_later_customer() {
     let mut office = Office::new().await;

@@ -48,7 +48,7 @@ fn keep(store: &BlobStore, bytes: &[u8]) {
     assert_eq!(store.read(GROUP, &BlobId::of(bytes), 0..u64::MAX).unwrap(), bytes);
 }
 
-/// Case 202.
+/// A slow sync of a large upload or of a segment does not block the writer.
 #[test]
 fn small_blobs_wait_for_no_sync_even_across_segments() {
     let disk = SimDisk::new(1);

@@ -29,9 +29,9 @@ const BINDING_TIME: Duration = Duration::from_secs(310);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Broken {
-    /// Case 135.
+    /// Mail for a target reached the customer who now has its domain.
     ReachedNextCustomer,
-    /// Case 136.
+    /// Mail for a target reached the next holder of its address.
     ReachedNextHolder,
     WrongRecipients,
     WrongSenders,

@@ -1,4 +1,4 @@
-//! A thief sets up a random part of all that a password allows, and a help desk secures the account (case 219).
+//! A thief sets up a random part of all that a password allows, and a help desk secures the account.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -18,7 +18,7 @@ fn name(text: &str) -> AppPasswordName {
     AppPasswordName::parse(text).expect("a name")
 }
 
-/// Case 290.
+/// A thief cannot hide the notice with a script, a forward or a full mailbox.
 #[tokio::test(start_paused = true)]
 async fn owner_is_told_of_new_access_past_filters_forwards_and_quota() {
     let (site, mut client) = site(1, 1).await;
@@ -57,7 +57,7 @@ async fn owner_is_told_of_new_access_past_filters_forwards_and_quota() {
     assert_eq!(ben.account.usage.messages, 0);
 }
 
-/// Case 293.
+/// Securing an account that has only app passwords removes those, and opens no new way in.
 #[tokio::test(start_paused = true)]
 async fn account_without_a_password_is_secured_without_getting_one() {
     let (site, _) = site(2, 1).await;

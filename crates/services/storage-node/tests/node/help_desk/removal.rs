@@ -210,7 +210,7 @@ async fn age_in_trash_counts_from_the_move() {
     }
 }
 
-/// Case 222.
+/// A second undelete restores nothing, and deleted folders return with their children.
 #[tokio::test(start_paused = true)]
 async fn undelete_returns_what_was_lost_once() {
     let (site, mut anna) = site(1, 1).await;

@@ -99,7 +99,7 @@ async fn kick_is_in_the_history_and_lets_a_client_of_the_mta_go_on_sending() {
     );
 }
 
-/// Cases 220 and 223.
+/// Every rewritten form of an address counts as one sender, and an account that may not send does not reply.
 #[tokio::test(start_paused = true)]
 async fn vacation_answers_a_rewritten_sender_once_and_nobody_without_sending() {
     let (mut office, anna) = (Office::new().await, by_address(ANNA));
@@ -135,7 +135,7 @@ async fn vacation_answers_a_rewritten_sender_once_and_nobody_without_sending() {
     assert_eq!(verdict(&office, ANNA).await, SendingVerdict::Forbidden);
 }
 
-/// Case 223.
+/// Mail that a suspension has held is not lost with its team address.
 #[tokio::test(start_paused = true)]
 async fn removed_team_sends_its_held_mail_before_the_purge() {
     let mut office = Office::new().await;

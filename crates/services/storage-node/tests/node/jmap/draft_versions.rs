@@ -19,7 +19,7 @@ impl User {
     }
 }
 
-/// Case 252.
+/// A draft near the quota can be saved again, but cannot grow beyond it.
 #[tokio::test(start_paused = true)]
 async fn replacement_is_charged_its_net_size() {
     let mut site = Site::new(1).await;
@@ -87,7 +87,7 @@ async fn refused_creation_keeps_the_draft_that_a_later_call_destroys() {
     assert_eq!(alone["destroyed"], json!([draft]));
 }
 
-/// Cases 253 and 254.
+/// A client can reuse the attachment of a replaced draft, and undelete returns old versions only on request.
 #[tokio::test(start_paused = true)]
 async fn old_versions_keep_their_attachments_and_stay_deleted() {
     let mut site = Site::new(1).await;

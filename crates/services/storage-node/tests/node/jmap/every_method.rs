@@ -80,7 +80,7 @@ async fn existing(user: &mut User) -> BTreeMap<&'static str, String> {
     ids
 }
 
-/// Case 257.
+/// No ID makes a method wait, fail internally or list an object twice.
 #[tokio::test(start_paused = true)]
 async fn repeated_and_odd_ids_are_answered_at_once_and_once() {
     let mut site = Site::new(1).await;
@@ -118,7 +118,7 @@ async fn repeated_and_odd_ids_are_answered_at_once_and_once() {
     }
 }
 
-/// Case 257.
+/// A search of offloaded mail takes as long as the bucket needs, and still finds every message.
 #[tokio::test(start_paused = true)]
 async fn search_in_a_slow_bucket_outlasts_the_deadline_of_other_calls() {
     const MESSAGES: usize = 88;

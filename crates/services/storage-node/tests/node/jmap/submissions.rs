@@ -66,7 +66,7 @@ impl Site {
     }
 }
 
-/// Case 255.
+/// A client sees the state of each recipient change, until the record expires.
 #[tokio::test(start_paused = true)]
 async fn record_follows_each_recipient_and_lasts_a_day() {
     let mut site = Site::new(1).await;
@@ -159,7 +159,7 @@ async fn budget_is_charged_when_mail_is_due() {
     assert_eq!(site.smarthost.taken().len(), 3);
 }
 
-/// Case 311.
+/// Held messages cause no attempts, while the account's other mail is still retried.
 #[tokio::test(start_paused = true)]
 async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other() {
     let mut site = Site::new(1).await;
@@ -195,7 +195,7 @@ async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other()
     assert_eq!(site.queue().await, []);
 }
 
-/// Case 310.
+/// Scheduled mail never disappears without a notice to its sender.
 #[tokio::test(start_paused = true)]
 async fn sender_learns_of_a_removal_and_gets_one_summary_of_securing() {
     let mut site = Site::new(1).await;
@@ -248,7 +248,7 @@ async fn clock_that_is_far_ahead_after_a_boot_sends_nothing_early() {
     assert_eq!(site.smarthost.recipients(), ["ada@example.net"]);
 }
 
-/// Case 294.
+/// A thief cannot queue more scheduled mail than the sending limit lets out in four hours.
 #[tokio::test(start_paused = true)]
 async fn scheduled_mail_has_the_recipients_of_four_hours_at_most() {
     let mut site = Site::new(1).await;

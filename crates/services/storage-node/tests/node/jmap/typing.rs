@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Site, User, text};
 use crate::support::DEMO;
 
-/// Case 250.
+/// Passwords in any script work, and so does a login name that was pasted with direction marks.
 #[tokio::test(start_paused = true)]
 async fn any_typed_password_logs_in() {
     let site = Site::new(1).await;
@@ -37,7 +37,7 @@ async fn any_typed_password_logs_in() {
     }
 }
 
-/// Case 260.
+/// A query finds a word as people type or paste it.
 #[tokio::test(start_paused = true)]
 async fn search_ignores_strokes_ligatures_and_pasted_punctuation() {
     let mut site = Site::new(1).await;
@@ -49,7 +49,7 @@ async fn search_ignores_strokes_ligatures_and_pasted_punctuation() {
         let message = format!("Content-Type: text/plain; charset=utf-8\r\n\r\n{text}\r\n");
         site.user.import(&message).await;
     }
-    // Case 314, before and after the messages are indexed.
+    // The answers are the same before and after the messages are indexed.
     for _ in 0..2 {
         for (typed, count) in [
             ("lodz", 2),
@@ -164,7 +164,7 @@ async fn sloppy_name_hides_no_address() {
     }
 }
 
-/// Case 259.
+/// A reply stays in its thread whatever prefix a gateway adds, but not under a new topic.
 #[tokio::test(start_paused = true)]
 async fn another_subject_begins_another_thread() {
     let mut site = Site::new(1).await;

@@ -92,7 +92,7 @@ async fn a_transfer_of_unreadable_mail_fails_and_lets_the_next_one_pass() {
     assert!(copied.contains("tag OK [COPYUID"), "{copied}");
 }
 
-/// Case 224.
+/// A COPY that waits for the bucket does not hold up what Sieve files into the same shared mailbox.
 #[tokio::test(start_paused = true)]
 async fn filed_mail_does_not_wait_behind_a_copy_of_unreadable_mail() {
     let mut world = World::new(&WorldOptions {
