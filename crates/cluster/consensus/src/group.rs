@@ -46,7 +46,7 @@ use crate::tables::SubjectRows;
 use crate::task_guard::TaskGuards;
 use crate::types::{Command, Outcome, TypeConfig};
 use crate::wire;
-use crate::{CallCost, Error, LogPosition, ReplicaId, Result, Uptime};
+use crate::{CallCost, Error, LogPosition, ReplicaId, ReplicaSnapshot, Result, Uptime};
 
 pub use committed::MailEntries;
 pub(crate) use divergence::LeaderClaim;
@@ -57,7 +57,7 @@ use raft_handle::RaftHandle;
 pub use read_rows::{Follower, SubjectChunk};
 pub use recovery::GapPolicy;
 pub use stable_rows::StableRows;
-pub(crate) use start::SharedContext;
+pub(crate) use start::{SharedContext, snapshot_directory};
 pub use status::{GroupStatus, GroupWatch, Role};
 
 /// A replica of a group. Cheap to share.
@@ -326,6 +326,11 @@ impl<M: Machine> Group<M> {
             return Err(Error::VoteWithheld);
         }
         self.raft.elect(true).await.map_err(|error| self.fatal(error))
+    }
+
+    /// Returns the replica's snapshot, for verifying it.
+    pub fn snapshot(&self) -> ReplicaSnapshot {
+        ReplicaSnapshot(Arc::clone(&self.machine.snapshots))
     }
 
     /// Requests a snapshot without waiting for it.

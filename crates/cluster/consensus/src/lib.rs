@@ -56,7 +56,7 @@ pub use network::{PeerCall, PeerCallKind, PeerTransport};
 pub use options::{GroupOptions, ReadPolicy};
 pub use runtime::seed_elections_of_this_thread;
 pub use runtime::uptime::{Uptime, uptime_of_timers};
-pub use snapshot::SnapshotError;
+pub use snapshot::{CheckStep, ReplicaSnapshot, SnapshotCheck, SnapshotError, verify_snapshot};
 pub use tables::SubjectRows;
 pub use topology::TopologyMachine;
 

@@ -21,6 +21,7 @@ mod outgoing;
 mod pack;
 mod reader;
 mod store;
+mod verify;
 mod writer;
 
 pub(crate) use build::SnapshotBuild;
@@ -30,6 +31,7 @@ pub(crate) use incoming::IncomingSnapshot;
 pub(crate) use load::load;
 pub(crate) use outgoing::OutgoingSnapshot;
 pub(crate) use store::{SnapshotStore, StoredSnapshot};
+pub use verify::{CheckStep, ReplicaSnapshot, SnapshotCheck, verify_snapshot};
 
 /// The bytes of rows at which a part ends at the latest.
 pub(crate) const PART_BYTES: usize = 48 * 1024;

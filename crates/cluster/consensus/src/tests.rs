@@ -2,6 +2,7 @@
 
 mod cluster;
 mod crashes;
+mod damaged_snapshots;
 mod divergence;
 mod failover;
 mod force_single_voter;

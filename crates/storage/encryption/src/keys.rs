@@ -195,6 +195,12 @@ impl DataKeys {
         (number, TableCiphers::new(key))
     }
 
+    /// Returns the ciphers for tables under a data key, if that still exists.
+    #[must_use]
+    pub fn table_ciphers_of(&self, number: DataKeyNumber) -> Option<TableCiphers> {
+        self.get(number).map(TableCiphers::new)
+    }
+
     /// Returns the current data key.
     pub(crate) fn current(&self) -> (DataKeyNumber, Key) {
         let ring = self.ring.read();

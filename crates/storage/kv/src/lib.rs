@@ -23,6 +23,7 @@ mod error;
 mod fjall;
 mod guard;
 mod layers;
+mod layout;
 mod memory;
 mod range;
 mod row_cache;
@@ -36,6 +37,7 @@ pub use engine::{Engine, RebuildReason, ShardCount, ShardId, ShardReport, ShardS
 pub use error::{ErrorKind, KvError, LossCause};
 pub use fjall::{FjallEngine, FjallOptions};
 pub use layers::Layers;
+pub use layout::Layout;
 pub use memory::MemoryEngine;
 pub use range::{Direction, KeyRange, Row, Rows};
 pub use sled::{BootId, SledEngine, SledOptions};

@@ -21,9 +21,9 @@ use crate::engine::{RebuildReason, ShardId, ShardReport, ShardState};
 use crate::guard::guarded;
 use crate::{KvError, LossCause};
 
-const DIRECTORY_PREFIX: &str = "shelf-";
+pub(crate) const DIRECTORY_PREFIX: &str = "shelf-";
 const GENERATION_PREFIX: &str = "generation-";
-const MARKER_FILE: &str = "marker";
+pub(crate) const MARKER_FILE: &str = "marker";
 
 /// The first word of each engine's marker.
 pub(crate) const SLED_MAGIC: &str = "facteur-shelf-2";
@@ -326,7 +326,7 @@ fn newest_generation(shard: &Path) -> io::Result<u64> {
 }
 
 /// Returns the entries of a directory whose names are `prefix` and a number.
-fn numbered_entries(directory: &Path, prefix: &str) -> io::Result<Vec<(u64, PathBuf)>> {
+pub(crate) fn numbered_entries(directory: &Path, prefix: &str) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

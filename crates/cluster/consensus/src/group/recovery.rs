@@ -46,8 +46,15 @@ pub(super) async fn recover(
         ?last,
         "recovering a replica"
     );
-    restore_term(log_store, last.max(snapshot).max(applied)).await?;
     let gap = LogGap::between(snapshot.max(applied).next_index(), purged.next_index());
+    // Without tables, nothing shows whether the snapshot was ahead of the log.
+    if let Some(error) = &machine.snapshots.manifest_damage
+        && policy == GapPolicy::Refuse
+        && (gap.is_some() || applied.is_none())
+    {
+        return Err(error.clone().into());
+    }
+    restore_term(log_store, last.max(snapshot).max(applied)).await?;
     let snapshots = Arc::clone(&machine.snapshots);
     let missing = machine
         .blocking

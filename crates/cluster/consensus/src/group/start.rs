@@ -274,7 +274,7 @@ impl SharedContext {
     }
 }
 
-fn snapshot_directory(replica: ReplicaId) -> Result<DiskPath> {
+pub(crate) fn snapshot_directory(replica: ReplicaId) -> Result<DiskPath> {
     let directory = DiskPath::new(&format!("snapshots/replica-{replica}"));
     Ok(directory.map_err(crate::SnapshotError::from)?)
 }

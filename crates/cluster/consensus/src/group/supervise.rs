@@ -2,10 +2,14 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Group;
 use crate::Error;
 use crate::machine::Machine;
+
+/// openraft ignores a request for a snapshot while it builds one, so that for a damaged snapshot is repeated at this interval.
+const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<M: Machine> Group<M> {
     /// Enables elections once votes are no longer withheld, campaigns when the leader is dead, and triggers snapshots
@@ -19,6 +23,7 @@ impl<M: Machine> Group<M> {
             () = self.resume_campaigning() => None,
             () = self.campaign_when_due() => None,
             () = self.take_snapshots() => None,
+            () = self.replace_damaged_snapshots() => None,
         };
         // A requested stop also shows in the status, which may be observed first.
         cause.filter(|_| !self.stop.is_cancelled())
@@ -51,6 +56,17 @@ impl<M: Machine> Group<M> {
         }
         // Returning would end the supervisor.
         std::future::pending().await
+    }
+
+    async fn replace_damaged_snapshots(&self) {
+        loop {
+            self.machine.snapshots.damage_found().await;
+            if self.trigger_snapshot().await.is_err() {
+                // openraft has stopped; its status reports that.
+                std::future::pending().await
+            }
+            tokio::time::sleep(REWRITE_INTERVAL).await;
+        }
     }
 
     async fn take_snapshots(&self) {

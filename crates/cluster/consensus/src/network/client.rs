@@ -146,11 +146,15 @@ impl PeerClient {
             accepts_batches: false,
             deadline,
         };
+        let store = Arc::clone(&snapshot.store);
         let mut outgoing = OutgoingSnapshot::new(snapshot);
         loop {
             let read = move || (outgoing.read_batch(BATCH_BYTES), outgoing);
             let (read, rest) = self.network.blocking.run(read).await.map_err(rpc_error)?;
-            let read = read.map_err(|error| rpc_error(error.into()))?;
+            let read = read.map_err(|error| {
+                store.report_failed_read(&error);
+                rpc_error(error.into())
+            })?;
             if read.is_empty() {
                 break;
             }

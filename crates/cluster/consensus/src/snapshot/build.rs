@@ -62,7 +62,7 @@ impl SnapshotBuild {
         let (state, index, rows) = tables.capture_header()?;
         tables.sync()?;
         // Only after the header: a snapshot that is installed in between is then the base, and not one that it replaced.
-        let previous = store.current();
+        let previous = store.current().filter(|_| !store.is_damaged());
         let mut changed = changed_since(&tables, previous.as_deref())?;
         let base = match previous
             .map(|stored| Base::open(&store, stored, &changed))
@@ -251,8 +251,12 @@ impl SnapshotBuild {
         let writer = self.writer.take().expect("invariant: a build finishes once");
         let staged = writer.finish()?;
         // From here on the store keeps the packs that the new manifest references.
-        self.base = None;
-        self.store.publish(&staged)
+        let is_complete = self.base.take().is_none();
+        let current = self.store.publish(&staged)?;
+        if is_complete {
+            self.store.mark_intact();
+        }
+        Ok(current)
     }
 }
 

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use disk::{Disk, DiskPath};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::SnapshotError;
 use super::manifest::Part;
 use super::pack::{self, PackWriter};
 use super::reader::ManifestFile;
+use crate::ErrorKind;
 use crate::format_version::Formats;
 use crate::tables::AppliedState;
 use crate::types::LogId;
@@ -30,6 +32,11 @@ pub(crate) struct SnapshotStore {
     inner: Mutex<Inner>,
     // Held while the manifest is being replaced.
     publishing: Mutex<()>,
+    /// Why the manifest could not be read at the start. The store then has no current snapshot.
+    pub(crate) manifest_damage: Option<SnapshotError>,
+    /// Whether the next snapshot must take nothing from the current one.
+    is_damaged: AtomicBool,
+    damaged: Notify,
 }
 
 #[derive(Default)]
@@ -70,7 +77,7 @@ impl Drop for Draft {
 }
 
 impl SnapshotStore {
-    /// Opens the directory, creating it when absent, and verifies the current manifest.
+    /// Opens the directory, creating it when absent, and verifies the current manifest. A damaged one counts as missing.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         directory: DiskPath,
@@ -78,7 +85,11 @@ impl SnapshotStore {
     ) -> Result<Self, SnapshotError> {
         disk.create_dir_all(&directory)?;
         let names = disk.list(&directory)?;
-        let current = read_manifest(&*disk, &directory, formats.snapshot_version_max())?;
+        let (current, manifest_damage) =
+            match read_manifest(&*disk, &directory, formats.snapshot_version_max()) {
+                Err(error @ SnapshotError::Damaged { .. }) => (None, Some(error)),
+                current => (current?, None),
+            };
         let current = current.map(Arc::new);
         let present = names.iter().filter_map(|name| pack::parse_pack_name(name));
         let newest = present
@@ -94,6 +105,9 @@ impl SnapshotStore {
                 ..Inner::default()
             }),
             publishing: Mutex::default(),
+            is_damaged: AtomicBool::new(manifest_damage.is_some()),
+            manifest_damage,
+            damaged: Notify::new(),
         };
         // Without a manifest, the packs are either drafts or a snapshot whose manifest is missing. The next one removes them.
         if store.current().is_some() {
@@ -106,7 +120,8 @@ impl SnapshotStore {
     /// snapshot has no manifest.
     pub(crate) fn missing_file(&self, is_needed: bool) -> Result<Option<SnapshotError>, SnapshotError> {
         let Some(current) = self.current() else {
-            let error = SnapshotError::damaged(&self.manifest_path()?, MISSING);
+            let missing = SnapshotError::damaged(&self.manifest_path()?, MISSING);
+            let error = self.manifest_damage.clone().unwrap_or(missing);
             return Ok(is_needed.then_some(error));
         };
         match current
@@ -143,6 +158,67 @@ impl SnapshotStore {
 
     pub(crate) fn current(&self) -> Option<Arc<StoredSnapshot>> {
         self.inner.lock().current.clone()
+    }
+
+    /// Returns the current snapshot, after checking that the next start would find its manifest and accept the header.
+    pub(super) fn reopen_current(&self) -> Result<Option<Arc<StoredSnapshot>>, SnapshotError> {
+        let _unchanged = self.publishing.lock();
+        let Some(current) = self.current() else {
+            return Ok(None);
+        };
+        let path = self.manifest_path()?;
+        let file = match self.disk.open(&path) {
+            Err(disk::Error::NotFound { .. }) => return Err(SnapshotError::damaged(&path, MISSING)),
+            file => file?,
+        };
+        let found = ManifestFile::open(path, file, self.formats.snapshot_version_max())?;
+        if found.crc != current.manifest.crc || found.length != current.manifest.length {
+            return Err(SnapshotError::damaged(
+                &found.path,
+                "its header or length has changed",
+            ));
+        }
+        Ok(Some(current))
+    }
+
+    /// Marks the snapshot as damaged if that is why a read has failed, and returns whether it is.
+    pub(crate) fn report_failed_read(&self, error: &SnapshotError) -> bool {
+        let is_damage = error.kind() == ErrorKind::Fault;
+        if is_damage && !self.is_damaged() {
+            tracing::error!(
+                error = error as &dyn std::error::Error,
+                "a snapshot is damaged; writing it again from the tables"
+            );
+            self.mark_damaged();
+        }
+        is_damage
+    }
+
+    pub(super) fn mark_damaged(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
+        self.damaged.notify_one();
+    }
+
+    /// Records that a snapshot which takes nothing from earlier ones has been published.
+    pub(super) fn mark_intact(&self) {
+        if self.is_damaged.swap(false, Ordering::Relaxed) {
+            tracing::info!(directory = %self.directory, "replaced a damaged snapshot");
+        }
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the snapshot is marked as damaged.
+    pub(crate) async fn damage_found(&self) {
+        while !self.is_damaged() {
+            self.damaged.notified().await;
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.inner.lock().is_closed
     }
 
     /// Returns the last entry that the current snapshot covers.
