@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use http_server::Origin;
 use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
 use mailstore::name::{NAME_BYTES_MAX, NAME_DEPTH_MAX};
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::error::Problem;
@@ -28,11 +29,21 @@ pub(crate) const CAPABILITIES: [&str; 6] = [CORE, MAIL, SUBMISSION, VACATION, QU
 /// The one collation (RFC 5051).
 pub(crate) const COLLATION: &str = "i;unicode-casemap";
 
+/// The session object.
+#[derive(Serialize)]
+pub(crate) struct SessionResource {
+    /// By ID. The user's own comes first, because clients such as Cypht take the first one and ignore `primaryAccounts`.
+    #[serde(serialize_with = "as_ordered_object")]
+    accounts: Vec<(String, Value)>,
+    #[serde(flatten)]
+    other_properties: Value,
+}
+
 pub(crate) async fn serve(
     user: User,
     Extension(origin): Extension<Origin>,
     headers: HeaderMap,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<SessionResource>, Problem> {
     let base = match &user.service.options.url {
         Some(url) => url.clone(),
         None => requested_url(&origin, &headers)
@@ -68,12 +79,11 @@ pub(crate) async fn serve(
     capabilities[SIEVE] = json!({ "implementation": "Facteur" });
     of_account[SIEVE] = methods::sieve_capability(&user.service.options);
     of_account[SUBMISSION] = methods::submission_capability(&user);
-    let mut accounts = shared_accounts(&user, of_account[MAIL].clone()).await?;
+    let shared = shared_accounts(&user, of_account[MAIL].clone()).await?;
     let own = json!({ "name": address, "isPersonal": true, "isReadOnly": false, "accountCapabilities": of_account });
-    accounts.insert(account.clone(), own);
-    Ok(Json(json!({
+    let accounts = std::iter::once((account.clone(), own)).chain(shared).collect();
+    let other_properties = json!({
         "capabilities": capabilities,
-        "accounts": accounts,
         "primaryAccounts": CAPABILITIES.map(|name| (name.to_owned(), account.as_str().into())).into_iter().collect::<Map<_, _>>(),
         "username": address,
         "apiUrl": format!("{base}{}", request::PATH),
@@ -81,7 +91,16 @@ pub(crate) async fn serve(
         "uploadUrl": format!("{base}/jmap/upload/{{accountId}}"),
         "eventSourceUrl": format!("{base}{}?types={{types}}&closeafter={{closeafter}}&ping={{ping}}", events::PATH),
         "state": state(&user),
-    })))
+    });
+    Ok(Json(SessionResource {
+        accounts,
+        other_properties,
+    }))
+}
+
+/// A [`Map`] would sort the members by name.
+fn as_ordered_object<S: Serializer>(members: &[(String, Value)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(members.iter().map(|(name, value)| (name, value)))
 }
 
 /// They have only mail, and only below the mailboxes that are shared.

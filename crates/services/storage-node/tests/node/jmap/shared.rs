@@ -290,6 +290,50 @@ async fn copy_out_and_back(office: &mut Office, id: String, done: String) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn own_account_comes_first_in_the_bytes_of_a_session() {
+    let mut users = TwoUsers::new(4).await;
+    let world = &users.world;
+    let public = world.add_account(PUBLIC, PASSWORD).await.expect("an account");
+    let ada = world.router().account_show(&by_address(ADA)).await;
+    let greatest = public.max(ada.expect("an account").account.id);
+    let mut number = 0;
+    let reader = loop {
+        number += 1;
+        let reader = format!("reader-{number}@example.org");
+        if world.add_account(&reader, PASSWORD).await.expect("an account") > greatest {
+            break reader;
+        }
+    };
+    let mut public = ImapClient::log_in(world, PUBLIC).await;
+    public.ok("CREATE News").await;
+    public.ok("SETACL News anyone lr").await;
+    users.ada.ok(&format!("SETACL Work {reader} lr")).await;
+    let proxies = [PROXY.to_owned()];
+    let mut reader = User(simulation::JmapClient::new(
+        (&world.proxies, &proxies),
+        &reader,
+        PASSWORD,
+    ));
+    let response = until("both accounts are shared", async || {
+        let response = reader.request("GET /jmap/session", "").await;
+        (response.json()["accounts"].as_object()?.len() == 3).then_some(response)
+    })
+    .await;
+
+    let session = response.json();
+    let own = text(&session["primaryAccounts"]["urn:ietf:params:jmap:mail"]);
+    let sorted = session["accounts"].as_object().expect("accounts");
+    assert_eq!(
+        sorted.keys().next_back(),
+        Some(&own),
+        "the other IDs sort before it"
+    );
+    let bytes = String::from_utf8(response.body).expect("UTF-8");
+    assert!(bytes.contains(&format!(r#""accounts":{{"{own}":"#)), "{bytes}");
+    assert_eq!(bytes.matches(&format!(r#""{own}":"#)).count(), 1, "{bytes}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn session_lists_owners_and_outlives_what_happens_to_them() {
     let mut office = Office::new(3).await;
     office
