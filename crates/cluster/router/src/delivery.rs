@@ -71,7 +71,7 @@ impl Router {
     }
 }
 
-/// Logs the cause that the reply to the MTA omits, where its support code finds it.
+/// Logs why mail is deferred. The reply to the MTA has only a support code, by which the operator finds this line.
 pub fn log_outage(error: &StoreError) {
     if matches!(error, StoreError::Unavailable(_) | StoreError::OutcomeUnknown) {
         tracing::info!(%error, "deferring mail");
@@ -196,7 +196,7 @@ impl DeliveryUpload for GroupUploads {
 
 type Content = Result<DeliveryContent, StoreError>;
 
-/// Delivers the matching content to each recipient.
+/// Delivers to all recipients concurrently. Each outcome comes with its recipient's index.
 fn deliver_all(
     router: &Router,
     contents: impl Iterator<Item = (Recipient, Content)>,

@@ -25,7 +25,7 @@ use crate::router::name_destination;
 const HEDGE_AFTER: Duration = Duration::from_millis(50);
 /// The same delay while the [`HedgeBudget`] is spent.
 const HEDGE_WITHOUT_BUDGET_AFTER: Duration = Duration::from_secs(2);
-/// The number of reads that pay for one useless hedged request, and the most that can be saved or owed.
+/// The budget allows one useless hedged request for this many reads. The second constant bounds its credit and its debt.
 const READS_PER_HEDGE: i32 = 10;
 const HEDGE_CREDIT_MAX: i32 = 20 * READS_PER_HEDGE;
 

@@ -32,7 +32,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Returns the size of the next piece. A busy node gets small ones, so that a turn is short.
+    /// Returns the size of the next piece. A busy node gets small ones, so that an account holds its place in the download lane only briefly.
     fn piece_bytes(&self, wanted: u64) -> u64 {
         if wanted > PIECE_BYTES_MIN && self.router.lanes_of(self.caller.owner).is_busy() {
             PIECE_BYTES_MIN
@@ -41,7 +41,8 @@ impl Origin {
         }
     }
 
-    /// Opens a piece of a response with this many remaining bytes in the account's turn, which lasts until the piece is dropped.
+    /// Waits for the account's place in the download lane, and opens a piece of a response that has this many bytes left. The place
+    /// is held until the piece is dropped.
     fn in_turn<T: Send + 'static>(
         &self,
         remaining_bytes: u64,
@@ -239,7 +240,7 @@ fn first_ranges(remaining: &RemainingRanges, mut bytes: u64) -> (RemainingRanges
     (RemainingRanges { first, ranges }, cut)
 }
 
-/// Hides the two ends of a piece from the consumer.
+/// Rejoins a range that was cut between two pieces, so that the consumer sees it as one.
 struct Seams {
     /// The range that began in an earlier piece.
     continued: Option<u32>,

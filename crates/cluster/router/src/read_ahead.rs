@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
-/// The size of a piece that needs no loan, of the first piece, and of the largest.
+/// The sizes of the smallest piece, which needs none of the shared memory, of the first piece, and of the largest.
 pub(crate) const PIECE_BYTES_MIN: u64 = 128 * 1024;
 const FIRST_PIECE_BYTES: u64 = 1024 * 1024;
 const PIECE_BYTES_MAX: u64 = 2 * 1024 * 1024;
@@ -29,7 +29,7 @@ const BATCH_BYTES: u64 = 32 * 1024;
 const FAST_CONSUMER_MAX: Duration = Duration::from_millis(100);
 /// Pieces double once the consumer has been fast for this much. Less fits into the buffers of a slow client's connection.
 const FAST_BYTES_MIN: u64 = 512 * 1024;
-/// How long items wait for the consumer, in lent memory and otherwise.
+/// How long items wait for the consumer before they are discarded: in the shared memory, and in a piece that needs none.
 const LOAN_TIME_MAX: Duration = Duration::from_secs(1);
 const HOLD_TIME_MAX: Duration = Duration::from_secs(10);
 

@@ -19,8 +19,9 @@ use crate::spool_budget::SpoolOwner;
 
 /// Timeout for a node to make the upload durable on a quorum.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a node's upload, which takes memory on every replica, waits for the client. Each megabyte received restores a
-/// second, so a client that sends 1 MB/s keeps it.
+/// How long an open upload to a node, which takes memory on every replica, waits for the client's next bytes. Waiting uses this
+/// time up, and each megabyte received adds a second, so a client that sends 1 MB/s never runs out. A slower client's message is
+/// only spooled, and is sent when it is complete.
 const PATIENCE_MAX: Duration = Duration::from_secs(2);
 
 /// The target of an upload.
@@ -42,7 +43,7 @@ pub(crate) struct SpooledUpload {
     /// Holds the bytes that are neither spooled nor sent yet.
     packer: Packer,
     spooled: Spooled,
-    /// Empty once the client has been too slow.
+    /// The open upload to the node. Empty once the client has been too slow; see [`PATIENCE_MAX`].
     upload: Parking,
     /// The node receiving the content.
     node: String,
@@ -55,7 +56,7 @@ pub(crate) struct SpooledUpload {
 
 impl SpooledUpload {
     pub(crate) async fn begin(router: Router, target: Target, size: u64) -> Result<Self, StoreError> {
-        let spooled = router.spool().keep(target.holder());
+        let spooled = router.spool().keep(target.spool_owner());
         let mut begun = Self {
             spooled: router.log_refusal(target.account(), spooled)?,
             candidates: router.candidates(target.group(&router)),
@@ -123,7 +124,7 @@ impl SpooledUpload {
         Ok(())
     }
 
-    /// Spools a piece unpacked, and sends it.
+    /// Writes a piece to the spool, uncompressed, and sends it to the node if the upload is still open.
     async fn send(&mut self, piece: Piece) -> Result<(), StoreError> {
         name_destination(&self.node, self.group());
         let resumed = self.upload.resume();
@@ -167,7 +168,7 @@ impl Target {
     }
 
     /// Returns whose spool quota the content counts against.
-    fn holder(&self) -> SpoolOwner {
+    fn spool_owner(&self) -> SpoolOwner {
         self.account().map_or(SpoolOwner::Deliveries, SpoolOwner::Account)
     }
 

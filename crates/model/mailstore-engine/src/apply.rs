@@ -267,10 +267,11 @@ fn run_with_policy(
         guard::check(work, policy)?;
     }
     if let Command::Emails(command) = command {
-        // Each of its steps passes through this function.
+        // An edit of Emails is a series of IMAP commands, each of which passes through this function again.
         return emails::run(work, command, policy);
     }
-    // An annotation of the account raises no modification sequence by itself, so two such entries would both pass.
+    // A guard detects changes by their MODSEQ, which an annotation of the account does not raise. Without a new one, two
+    // concurrent guarded annotations would both pass.
     if policy.is_some_and(|policy| policy.guard != Guard::default())
         && matches!(command, Command::Mailbox(MailboxCommand::Annotate(annotate)) if annotate.mailbox.is_none())
     {
@@ -308,7 +309,7 @@ fn run(work: &mut Workspace<'_>, command: &Command) -> Result<Reply, Abort> {
         Command::Address(_) => Err(Rejection::NoSuchAddress.into()),
         Command::Domain(_) => Err(Rejection::from(DomainError::Missing).into()),
         Command::Slots(_) | Command::Rows(_) => Err(Rejection::SlotStep.into()),
-        // Its steps are never edits themselves.
+        // `run_with_policy` has handled a top-level edit, and edits do not nest.
         Command::Emails(_) => Err(Rejection::NotPermitted.into()),
         Command::Account(command) => account::run(work, command),
         Command::Transfer(command) => transfer::run(work, command),

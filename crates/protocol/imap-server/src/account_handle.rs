@@ -114,14 +114,7 @@ impl AccountHandle {
                 .call("submit", |caller| {
                     let command = command.clone();
                     let contents = contents.clone();
-                    async move {
-                        if contents.is_empty() {
-                            mail.submit(&caller, request, command).await
-                        } else {
-                            mail.submit_with_content(&caller, request, command, contents)
-                                .await
-                        }
-                    }
+                    async move { mail.submit(&caller, request, command, contents).await }
                 })
                 .await?;
             if let Command::Mailbox(MailboxCommand::Rename { from, to }) = &command
@@ -151,7 +144,7 @@ impl AccountHandle {
         self.submit(Command::Message(command), Vec::new()).await
     }
 
-    /// Adds messages, some of which are not uploaded yet.
+    /// Adds messages. `contents` are those that were not uploaded, and travel with the command.
     pub(crate) async fn add_messages(
         self: &Arc<Self>,
         command: MessageCommand,

@@ -73,8 +73,8 @@ pub(crate) use notify::send_updates;
 /// Executes one client input, from parsing to the tagged response.
 pub(crate) async fn execute(connection: &mut Connection, input: Input) -> Result<(), Disconnect> {
     match input {
-        Input::Command(frame) => whole_command(connection, frame).await,
-        Input::Append(append) => new_messages(connection, append).await,
+        Input::Command(frame) => parse_and_execute(connection, frame).await,
+        Input::Append(append) => execute_append(connection, append).await,
         Input::Rejected(rejection) => rejected(connection, rejection).await,
         // The framer produces these only on request of a handler, which consumes them itself.
         Input::Line(_)
@@ -89,7 +89,7 @@ pub(crate) async fn execute(connection: &mut Connection, input: Input) -> Result
 }
 
 /// Executes APPEND or REPLACE, whose messages have not been received yet.
-async fn new_messages(connection: &mut Connection, append: Append) -> Result<(), Disconnect> {
+async fn execute_append(connection: &mut Connection, append: Append) -> Result<(), Disconnect> {
     // REPLACE sends mailbox updates itself, in its own order.
     let (kind, addressing, sync) = match &append.replaces {
         None => (CommandKind::Append, Addressing::Sequence, Some(Expunges::Sent)),
@@ -110,7 +110,7 @@ async fn new_messages(connection: &mut Connection, append: Append) -> Result<(),
     running.finish(connection, &tag, result, sync).await
 }
 
-async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), Disconnect> {
+async fn parse_and_execute(connection: &mut Connection, frame: Frame) -> Result<(), Disconnect> {
     if parse::is_done(&frame) {
         // Something else already ended the IDLE that this DONE belongs to, and the client expects no response.
         return Ok(());

@@ -139,7 +139,12 @@ impl<'a> Call<'a> {
         let guard = &guard;
         let submitted = user.call("submit", |caller| async move {
             match (guard.modseq, &guard.conditions[..]) {
-                (None, []) => parts.mail.submit(&caller, request, sent.clone()).await,
+                (None, []) => {
+                    parts
+                        .mail
+                        .submit(&caller, request, sent.clone(), Vec::new())
+                        .await
+                }
                 (Some(modseq), []) => {
                     parts
                         .emails

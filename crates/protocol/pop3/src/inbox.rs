@@ -170,7 +170,7 @@ impl Inbox {
         let request = self.session.next_request(self.environment.steady_now());
         let command = &Command::Message(command);
         let submitted = self.session.call("submit", |caller| async move {
-            mail.submit(&caller, request, command.clone()).await
+            mail.submit(&caller, request, command.clone(), Vec::new()).await
         });
         let reply = submitted.await?;
         let owner = self.session.caller().owner;

@@ -25,7 +25,7 @@ use crate::feature_level;
 use crate::revocation::revokes;
 use crate::store::AccountStore;
 
-/// A command to commit, and its circumstances.
+/// A command to commit, with everything else that goes into its entry.
 #[derive(Debug)]
 pub struct Proposal {
     /// What the command changes.
@@ -38,9 +38,9 @@ pub struct Proposal {
     pub inline_blobs: Vec<InlineBlob>,
     /// Whether a user or the server has caused it.
     pub origin: Origin,
-    /// The changes of the account that reject it with [`Rejection::DecisionConflict`].
+    /// Which changes to the account, since the caller read it, reject the command with [`Rejection::DecisionConflict`].
     pub guard: Guard,
-    /// Whom the history names as its cause.
+    /// Whom the account's history names as the cause of the change.
     pub by: Attribution,
 }
 
@@ -127,8 +127,9 @@ impl AccountStore {
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
             feature_level::check_guard(&guard, self.feature_level())?;
-            let command = self.keeping(command.with_access_key(|| AccessKey(random(self.environment()))));
-            let command = self.with_safeguards(command);
+            let command =
+                self.with_undelete(command.with_access_key(|| AccessKey(random(self.environment()))));
+            let command = self.with_trash_and_inbox_rules(command);
             let grows = grows(command.without_context());
             let group = self.group_of_subject(&subject);
             if grows {
@@ -140,7 +141,7 @@ impl AccountStore {
                 let is_inline = inline_blobs.iter().any(|inline_blob| inline_blob.blob == *blob);
                 let is_safe = || {
                     if is_transfer {
-                        // It was already replicated to a quorum, or the group had it before.
+                        // A transfer's sender has replicated the blob to a quorum, unless the group had it already.
                         content.has(group, *blob)
                     } else {
                         content.is_replicated(group, *blob)
@@ -176,12 +177,13 @@ impl AccountStore {
             Box::pin(self.return_uploaded(group, &entry)).await?;
             let is_revocation = revokes(entry.command.without_context());
             let began = tokio::time::Instant::now();
-            let reply = self.commit(group, entry, by).await;
+            let reply = self.commit_with_attribution(group, entry, by).await;
             if reply.is_ok() {
                 content.pacer().note_write(began.elapsed());
             }
             if is_revocation && reply.is_ok() {
-                // It holds either way, unless this site is lost first.
+                // A new password or a revoked right should survive a takeover, so wait for a standby. The change is
+                // committed whether or not one answers.
                 self.replication().is_on_standby(group).await;
             }
             if let Some(account) = account {
@@ -191,13 +193,15 @@ impl AccountStore {
         })
     }
 
-    /// Commits an entry with its cause, and with the tallies of its account that are due.
-    async fn commit(
+    /// Commits an entry, and adds what the account's history needs: who has caused it, and any pending *tallies*. Those count
+    /// events that have no entry of their own, such as failed logins. They are put back if the outcome is unknown.
+    async fn commit_with_attribution(
         &self,
         group: GroupId,
         mut entry: Entry,
         mut by: Attribution,
     ) -> Result<Reply, StoreError> {
+        // Entries have a clock from the feature level on at which they may have an attribution.
         let policy = entry.policy.as_mut().filter(|policy| policy.clock.is_some());
         let (&Subject::Account(account), Some(policy)) = (&entry.subject, policy) else {
             return self.replication().propose(group, entry).await;
@@ -209,7 +213,7 @@ impl AccountStore {
         }
         let tallies = self.tallies().lock().take(account, entry.time);
         let actor = by.actor.clone();
-        // Only an administrator can bring others, as the demo does for its past.
+        // `by` has tallies already only if an administrator supplied them, as the demo does to invent a history.
         by.tallies.extend_from_slice(&tallies);
         policy.attribution = (by != Attribution::default()).then(|| Box::new(by));
         let reply = self.replication().propose(group, entry).await;
@@ -287,7 +291,7 @@ impl AccountStore {
     }
 
     /// Adds the Trash allowance to a COPY and lets RENAME keep INBOX, once every node supports both.
-    fn with_safeguards(&self, command: Command) -> Command {
+    fn with_trash_and_inbox_rules(&self, command: Command) -> Command {
         if self.feature_level() >= FeatureLevel::TRASH_ALLOWANCE {
             command
                 .keeping_inbox()
@@ -298,7 +302,7 @@ impl AccountStore {
     }
 
     /// Makes a deleting command retain what it deletes, if undelete is enabled and every node supports it.
-    fn keeping(&self, command: Command) -> Command {
+    fn with_undelete(&self, command: Command) -> Command {
         match self.undelete_policy() {
             Some(self_service) => command.with_undelete(self_service),
             None => command,

@@ -24,7 +24,8 @@ use crate::content::{Attempts, GroupContent, Missing};
 use crate::fair_pool::TimeSlice;
 use crate::store::AccountStore;
 
-/// This many messages are read without waiting for a turn, and from this many on, a page is worth reading or writing.
+/// A listing of at most this many messages reads them at once, without waiting for a turn at the disk. From this many on, a page of
+/// summaries is worth reading or writing.
 pub const FEW_MESSAGES: usize = 8;
 
 /// A message that a scan visits. Those of a mailbox should ascend by UID, so that they share pages.
@@ -93,7 +94,7 @@ pub struct Scan<T> {
     whole: JointWait,
 }
 
-/// The waits for the disk of all scans of one request, which is counted once however they add up.
+/// The total time that the scans of one request wait for the disk. Once it is long, the request is counted as slow, only once.
 #[derive(Clone)]
 pub struct JointWait {
     /// How much more waiting makes the request a slow one; `None` once it has been counted.
@@ -130,7 +131,7 @@ struct Plan {
     reader: SummaryReader,
 }
 
-/// The summaries of the next messages. A step reads one that is `None` itself, and so learns why.
+/// The summaries of the next messages. If one has failed to load, it is `None`: the step then reads it itself, and gets the error.
 type Loaded = VecDeque<Option<Bytes>>;
 
 /// What one time slice has achieved.
@@ -177,7 +178,7 @@ impl AccountStore {
 }
 
 impl<T: Send + 'static> Scan<T> {
-    /// Makes it one of the scans of a request.
+    /// Makes this scan share the count of its waits for the disk with the other scans of its request.
     #[must_use]
     pub fn part_of(self, whole: &JointWait) -> Self {
         Self {

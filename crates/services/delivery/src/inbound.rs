@@ -92,7 +92,7 @@ impl DeliveryState {
 }
 
 impl Inbound {
-    /// Adapts the deliveries' share of the node. Never returns.
+    /// Keeps adapting how many deliveries may run at once, so that they do not delay users' commands. Never returns.
     pub fn run(&self) -> BoxFuture<'_, ()> {
         let trip = || async {
             tokio::task::yield_now().await;
@@ -148,8 +148,8 @@ impl Inbound {
             .await
     }
 
-    /// Returns to whom a script of an account can send mail, and whether there may be others.
-    /// The account's scripts that it includes count only with `follows_own`.
+    /// Returns the addresses to which a script can send mail, and whether it computes others at run time. With `follows_own`,
+    /// the account's scripts that it includes are examined too.
     pub async fn script_targets(
         &self,
         account: AccountId,
@@ -204,15 +204,16 @@ impl Inbound {
     ) -> BoxFuture<'a, Result<DeliveryOutcome, StoreError>> {
         Box::pin(async move {
             let turn = self.await_turn(account, &content).await;
-            let name = self.delivery_request_id(envelope, detail);
+            let request = self.delivery_request_id(envelope, detail);
             let now = self.store.steady_now();
             let state = self
                 .store
-                .read_account(account, move |rows| DeliveryState::read(rows, name, now));
+                .read_account(account, move |rows| DeliveryState::read(rows, request, now));
             let delivered = match state.await? {
                 DeliveryState::Committed(outcome) => outcome.map(|()| DeliveryOutcome::Done),
                 DeliveryState::OnBackend => Ok(DeliveryOutcome::Deferred(ON_BACKEND)),
-                // Only now is it known that no earlier attempt has stored the message. Unlike an error, this is not retried.
+                // An overloaded node sheds the delivery only here, once it knows that no earlier attempt has stored the
+                // message. It answers with an outcome, because the router would retry an error.
                 DeliveryState::Open(..) if turn.is_err() => {
                     Ok(DeliveryOutcome::Deferred(StoreError::Overloaded))
                 }
@@ -247,7 +248,8 @@ impl Inbound {
                     if incoming.may_overlap {
                         incoming.identity = message_key(&incoming).await?.0;
                     }
-                    self.decide(&incoming, name, &inline_blobs, version).await
+                    self.filter_and_commit(&incoming, request, &inline_blobs, version)
+                        .await
                 }
             };
             match delivered {
@@ -260,7 +262,7 @@ impl Inbound {
         })
     }
 
-    /// Only a leader lets a delivery wait. Another node is about to name the leader.
+    /// Waits for a place in the deliveries' share of the node. A follower does not wait, because it only redirects the router.
     async fn await_turn(
         &self,
         account: AccountId,
@@ -290,10 +292,10 @@ impl Inbound {
 
     /// Runs the filter and commits its decision in one entry. Repeats both if another message has invalidated the
     /// decision.
-    async fn decide(
+    async fn filter_and_commit(
         &self,
         incoming: &Incoming<'_>,
-        name: Option<RequestId>,
+        request: Option<RequestId>,
         inline_blobs: &[InlineBlob],
         credentials_version: u64,
     ) -> Result<DeliveryOutcome, StoreError> {
@@ -319,10 +321,10 @@ impl Inbound {
                 .drop_unsendable(incoming.account, decision, Keep::inbox(), refusal)
                 .await?;
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
-            let made = store_generated_content(incoming, &decision).await?;
+            let generated = store_generated_content(incoming, &decision).await?;
             let envelope = incoming.envelope;
             let has_siblings =
-                name.is_some() && (!envelope.is_sole_recipient_of_account || incoming.may_overlap);
+                request.is_some() && (!envelope.is_sole_recipient_of_account || incoming.may_overlap);
             let log = DecisionLog::new(&decision);
             let delivery = self
                 .delivery_for_recipient(incoming, decision, has_siblings)
@@ -331,13 +333,13 @@ impl Inbound {
             if events.is_empty() {
                 events.push(log.dropped(&base));
             }
-            let request = name.unwrap_or_else(|| {
+            let request = request.unwrap_or_else(|| {
                 let copies = delivery.copies.iter();
                 let mailboxes: Vec<&str> = copies.map(|copy| copy.mailbox.as_str()).collect();
                 request_of(incoming.envelope.transaction, &mailboxes)
             });
             let named: Vec<BlobId> = delivery.blobs().collect();
-            let inline_blobs = inline_blobs.iter().chain(&made);
+            let inline_blobs = inline_blobs.iter().chain(&generated);
             let inline_blobs = inline_blobs.filter(|inline_blob| named.contains(&inline_blob.blob));
             let inline_blobs = inline_blobs.cloned().collect();
             let by = attribution(incoming, &events, credentials_version);

@@ -100,7 +100,8 @@ impl Emails for Node {
         // The command itself is checked as in IMAP.
         self.viewer(caller, Right::Change).await?;
         self.check_finalized()?;
-        self.submit_command(caller, request, command, guard.clone()).await
+        self.submit_command(caller, request, command, Vec::new(), guard.clone())
+            .await
     }
 
     async fn edit(

@@ -16,8 +16,7 @@ use delivery::SpamTraining;
 use futures::StreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::annotation::{Annotation, AnnotationQuery};
-use mailstore::command::AccountCommand;
-use mailstore::command::Command;
+use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::ids::{MailboxId, ModSeq, RequestId};
@@ -50,40 +49,10 @@ impl Mail for Node {
         caller: &Caller,
         request: RequestId,
         command: Command,
-    ) -> Result<Reply, StoreError> {
-        self.submit_command(caller, request, command, Guard::default())
-            .await
-    }
-
-    async fn submit_with_content(
-        &self,
-        caller: &Caller,
-        request: RequestId,
-        command: Command,
         contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
-        let command = self.store.authorise_change(caller, request, command).await?;
-        if let Command::Account(AccountCommand::SetLimits(limits)) = command {
-            return self.set_limits(caller.owner, limits).await;
-        }
-        let command = self
-            .delivery
-            .imapsieve
-            .with_event_context(caller.owner, caller.actor, command)
-            .await?;
-        let mut budget = self.store.upload_budget(caller.owner, caller.actor).await?;
-        budget
-            .take(contents.iter().map(|content| content.len() as u64).sum())
-            .await?;
-        let inline_blobs = self
-            .store
-            .stage_contents(self.store.group_of(caller.owner), contents)
-            .await?;
-        let proposal = Proposal {
-            inline_blobs,
-            ..self.store.proposal_of(caller, request, command)?
-        };
-        self.store.propose(proposal).await
+        self.submit_command(caller, request, command, contents, Guard::default())
+            .await
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
@@ -344,6 +313,7 @@ impl Node {
         caller: &Caller,
         request: RequestId,
         command: Command,
+        contents: Vec<Bytes>,
         guard: Guard,
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
@@ -356,7 +326,9 @@ impl Node {
             .imapsieve
             .with_event_context(caller.owner, caller.actor, command)
             .await?;
+        let inline_blobs = self.accept_contents(caller, contents).await?;
         let proposed = self.store.propose(Proposal {
+            inline_blobs,
             guard,
             ..self.store.proposal_of(caller, request, command)?
         });
@@ -371,6 +343,23 @@ impl Node {
                 .await;
         }
         Ok(reply)
+    }
+
+    /// Charges the messages that came with a command to the caller's upload budget. Returns them as inline blobs if they fit into
+    /// the entry, and otherwise stores them on a quorum.
+    async fn accept_contents(
+        &self,
+        caller: &Caller,
+        contents: Vec<Bytes>,
+    ) -> Result<Vec<InlineBlob>, StoreError> {
+        if contents.is_empty() {
+            return Ok(Vec::new());
+        }
+        let bytes = contents.iter().map(|content| content.len() as u64).sum();
+        let mut budget = self.store.upload_budget(caller.owner, caller.actor).await?;
+        budget.take(bytes).await?;
+        let group = self.store.group_of(caller.owner);
+        self.store.stage_contents(group, contents).await
     }
 
     /// Carries out an authorised SETQUOTA, within what the domain may assign.

@@ -35,7 +35,7 @@ impl Scripts for Node {
         request: RequestId,
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
-        self.submit(caller, request, Command::Script(command))
+        self.submit(caller, request, Command::Script(command), Vec::new())
             .await
             .map(drop)
     }

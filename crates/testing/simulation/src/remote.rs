@@ -130,16 +130,6 @@ mailstore::mail_calls!(
             caller: &Caller,
             request: RequestId,
             command: Command,
-        ) -> Result<Reply, StoreError> {
-            self.submit_with_content(caller, request, command, Vec::new())
-                .await
-        }
-
-        async fn submit_with_content(
-            &self,
-            caller: &Caller,
-            request: RequestId,
-            command: Command,
             contents: Vec<Bytes>,
         ) -> Result<Reply, StoreError> {
             let request = match self.mutation {
@@ -149,14 +139,8 @@ mailstore::mail_calls!(
                 },
                 _ => request,
             };
-            let submit = |node: Node| async move {
-                if contents.is_empty() {
-                    node.submit(caller, request, command).await
-                } else {
-                    node.submit_with_content(caller, request, command, contents).await
-                }
-            };
-            self.call(submit).await
+            self.call(|node| async move { node.submit(caller, request, command, contents).await })
+                .await
         }
 
         async fn changes(

@@ -127,22 +127,16 @@ impl Session {
     /// # Errors
     /// Those of [`Mail::submit`].
     pub async fn submit(&mut self, command: Command) -> Result<Reply, StoreError> {
-        let request = self.request();
-        self.router.submit(&self.caller, request, command).await
+        self.submit_with(command, Vec::new()).await
     }
 
     /// Commits a change together with the inline content that it references.
     ///
     /// # Errors
-    /// Those of [`Mail::submit_with_content`].
+    /// Those of [`Mail::submit`].
     pub async fn submit_with(&mut self, command: Command, contents: Vec<Bytes>) -> Result<Reply, StoreError> {
-        if contents.is_empty() {
-            return self.submit(command).await;
-        }
         let request = self.request();
-        self.router
-            .submit_with_content(&self.caller, request, command, contents)
-            .await
+        self.router.submit(&self.caller, request, command, contents).await
     }
 
     /// Commits a message command.

@@ -35,7 +35,7 @@ struct FollowerUpload {
 
 enum Follower {
     Ready(Box<dyn ContentPush>),
-    Taking(BoxFuture<'static, Result<Box<dyn ContentPush>, StoreError>>),
+    Sending(BoxFuture<'static, Result<Box<dyn ContentPush>, StoreError>>),
     Failed,
 }
 
@@ -69,7 +69,7 @@ impl Fanout {
         if self.uploads.iter().any(FollowerUpload::lags) {
             let began = Instant::now();
             let all = join_all(self.uploads.iter_mut().map(FollowerUpload::catch_up));
-            // Only the resulting lag matters.
+            // A timeout is no error: whoever still lags afterwards is dropped below.
             let _ = tokio::time::timeout(self.lag_budget, all).await;
             self.lag_budget = self.lag_budget.saturating_sub(began.elapsed());
         }
@@ -86,20 +86,20 @@ impl Fanout {
 
     async fn wait_for_quorum(&mut self) -> Result<(), StoreError> {
         let uploads = self.uploads.iter_mut();
-        let mut taking: FuturesUnordered<_> = uploads
+        let mut sending: FuturesUnordered<_> = uploads
             .map(|upload| async { upload.catch_up().await.map(|()| upload.replica) })
             .collect();
         let mut acked_by = BTreeSet::new();
         let mut failures = Vec::new();
         while !self.needs.are_met_by(&acked_by) {
-            match taking.next().await {
+            match sending.next().await {
                 Some(Ok(replica)) => _ = acked_by.insert(replica),
                 Some(Err(error)) => failures.push(error),
                 None => return Err(no_quorum(&failures)),
             }
         }
         // Let the other followers make whatever progress they can without waiting.
-        while taking.next().now_or_never().flatten().is_some() {}
+        while sending.next().now_or_never().flatten().is_some() {}
         Ok(())
     }
 
@@ -130,20 +130,20 @@ impl FollowerUpload {
     /// Waits until the follower has accepted all queued chunks. Cancel-safe: the next call resumes.
     async fn catch_up(&mut self) -> Result<(), StoreError> {
         loop {
-            if let Follower::Taking(taking) = &mut self.follower {
-                let taken = taking.await;
+            if let Follower::Sending(sending) = &mut self.follower {
+                let sent = sending.await;
                 self.follower = Follower::Failed;
-                self.follower = Follower::Ready(taken?);
+                self.follower = Follower::Ready(sent?);
             }
             let Some(data) = self.waiting.pop_front() else {
                 return Ok(());
             };
             self.follower = match std::mem::replace(&mut self.follower, Follower::Failed) {
                 Follower::Ready(mut follower) => {
-                    let taking = async move { follower.push(data).await.map(|()| follower) };
-                    Follower::Taking(taking.boxed())
+                    let sending = async move { follower.push(data).await.map(|()| follower) };
+                    Follower::Sending(sending.boxed())
                 }
-                Follower::Taking(_) | Follower::Failed => return Err(StoreError::OutcomeUnknown),
+                Follower::Sending(_) | Follower::Failed => return Err(StoreError::OutcomeUnknown),
             };
         }
     }
@@ -152,7 +152,7 @@ impl FollowerUpload {
         self.catch_up().await?;
         match self.follower {
             Follower::Ready(follower) => follower.finish(blob).await.map(|()| self.replica),
-            Follower::Taking(_) | Follower::Failed => Err(StoreError::OutcomeUnknown),
+            Follower::Sending(_) | Follower::Failed => Err(StoreError::OutcomeUnknown),
         }
     }
 }
@@ -176,7 +176,7 @@ mod tests {
     #[derive(Clone)]
     struct Fake {
         piece_time: Option<Duration>,
-        taken: Arc<Mutex<usize>>,
+        sent: Arc<Mutex<usize>>,
     }
 
     #[async_trait]
@@ -205,7 +205,7 @@ mod tests {
                 Some(time) => tokio::time::sleep(time).await,
                 None => std::future::pending().await,
             }
-            *self.taken.lock() += data.raw().len();
+            *self.sent.lock() += data.raw().len();
             Ok(())
         }
 
@@ -220,7 +220,7 @@ mod tests {
         let mut followers = Followers::default();
         let fakes = piece_times.map(|time| Fake {
             piece_time: time.map(Duration::from_millis),
-            taken: Arc::default(),
+            sent: Arc::default(),
         });
         for (number, fake) in (0..).zip(&fakes) {
             followers.add(ReplicaId(number), Arc::new(fake.clone()));
@@ -237,7 +237,7 @@ mod tests {
         let mut acked_by: Vec<u64> = finished.into_iter().flatten().map(|replica| replica.0).collect();
         acked_by.sort_unstable();
         for (number, fake) in (0..).zip(&fakes) {
-            assert_eq!(*fake.taken.lock() == PIECE * PIECES, acked_by.contains(&number));
+            assert_eq!(*fake.sent.lock() == PIECE * PIECES, acked_by.contains(&number));
         }
         (took, acked_by)
     }

@@ -134,8 +134,9 @@ impl Router {
             .await
     }
 
-    /// Like [`at_leader`](Self::at_leader), for a session, whose requests are queued fairly with those of other sessions. A guest
-    /// waits as long as the owner, because a client that repeats a change of unknown outcome may duplicate mail.
+    /// Like [`at_leader`](Self::at_leader), for a session, whose requests are queued fairly with those of other sessions. A
+    /// *guest*, who uses another user's mailbox, waits as long as the owner: a client that repeats a change of unknown outcome
+    /// may duplicate mail.
     pub(crate) async fn for_session<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
@@ -145,7 +146,8 @@ impl Router {
         self.as_command(attempts, caller, call).await
     }
 
-    /// Like [`for_session`](Self::for_session), for a read, which a guest gives up early in an outage.
+    /// Like [`for_session`](Self::for_session), for a read. A guest gives it up early in an outage, so that one
+    /// unavailable shared mailbox does not freeze their client.
     pub(crate) async fn for_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
@@ -154,7 +156,8 @@ impl Router {
         self.as_command(self.read_attempts(caller), caller, call).await
     }
 
-    /// Like [`for_read`](Self::for_read), for a read that is mostly quick, and so shows how busy the node is.
+    /// Like [`for_read`](Self::for_read), for a read that costs the node little. Its response time therefore
+    /// measures the node's queue, and the router adapts its lanes to it.
     pub(crate) async fn for_light_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
     where
         C: Fn(Arc<dyn StorageNode>) -> F,
@@ -196,7 +199,8 @@ impl Router {
         self.log_refusal(Some(caller.owner), result)
     }
 
-    /// Like [`at_leader`](Self::at_leader), for a subscription. It waits at once if the group is down, and behind people at a busy node.
+    /// Like [`at_leader`](Self::at_leader), for a subscription, which no user waits for. It makes no attempt while the
+    /// group is known to be down, and lets users' commands go first at a busy node.
     pub(crate) async fn subscribe<T, C, F>(
         &self,
         kind: Subscription,
@@ -225,7 +229,7 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        // This is compiled for each call, so all that does not depend on the call's types is in `LeaderSearch`.
+        // This function is compiled again for each caller, so everything that is not generic is in `LeaderSearch`.
         let mut search = LeaderSearch::new(self, attempts, destination.into());
         loop {
             let (node, mut request) = search.next_request().await?;

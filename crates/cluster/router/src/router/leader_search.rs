@@ -180,7 +180,7 @@ impl<'a> LeaderSearch<'a> {
             gate.mark_down(group, cause.clone());
         }
         drop(place);
-        // Its restore takes longer than any caller waits.
+        // A group that a takeover has lost is being restored from the backup, which takes longer than any caller waits.
         if self.router.routes().layout.lost.contains(&group) {
             return Err(final_error(cause, self.is_uncertain));
         }
@@ -195,7 +195,7 @@ impl<'a> LeaderSearch<'a> {
 }
 
 impl Router {
-    /// Waits until a subscription may make a pass. Other calls need no place.
+    /// Waits for one of the gate's places, which limit how many subscriptions search a group at once. Other calls need none.
     async fn take_place(&self, gate: &GroupGate, attempts: &Attempts) -> Result<Option<Place>, StoreError> {
         let Some(kind) = attempts.subscription else {
             return Ok(None);

@@ -21,7 +21,9 @@ use crate::transport::{Access, Services, current_trace_context, multiplexed_span
 use crate::wire::{Wire, decode, messages};
 
 impl NodeClient {
-    pub(super) async fn submit_change(
+    /// Sends a change on the stream that all sessions share, to be received by [`serve_changes`]. Large changes have a stream of
+    /// their own, so that small ones do not wait behind them.
+    pub(super) async fn send_change(
         &self,
         caller: &Caller,
         id: RequestId,
@@ -55,13 +57,13 @@ impl NodeClient {
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
     Service::new(services, node)
-        .route(proto::mail::EXCHANGE, Access::Session, exchange)
-        // This version's client uses the stream instead.
+        .route(proto::mail::EXCHANGE, Access::Session, serve_changes)
+        // Proxies of earlier versions send each change in a call of its own.
         .route(
             proto::mail::SUBMIT,
             Access::Session,
             |node, context, request| async move {
-                Ok(execute(node, context.peer.name(), request, Vec::new())
+                Ok(submit_to_node(node, context.peer.name(), request, Vec::new())
                     .await?
                     .into_wire())
             },
@@ -69,7 +71,7 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
 }
 
 /// Executes changes until the client closes the stream.
-async fn exchange(
+async fn serve_changes(
     node: Arc<dyn Mail>,
     context: Context,
     changes: Streamed<proto::ChangeEnvelope>,
@@ -79,7 +81,7 @@ async fn exchange(
         let span = multiplexed_span(proto::mail::EXCHANGE.path, &envelope.trace);
         let number = envelope.number;
         let change = envelope.change.unwrap_or_default();
-        let result = execute(
+        let result = submit_to_node(
             Arc::clone(&node),
             Arc::clone(&presenter),
             change,
@@ -110,7 +112,7 @@ async fn exchange(
     }))
 }
 
-async fn execute(
+async fn submit_to_node(
     node: Arc<dyn Mail>,
     presenter: Arc<str>,
     change: proto::SubmitRequest,
@@ -118,11 +120,7 @@ async fn execute(
 ) -> Result<Reply, CallError> {
     decode!(change => (claim, id, command));
     let caller = Claim::presented_by(claim, presenter);
-    Ok(if contents.is_empty() {
-        node.submit(&caller, id, command).await?
-    } else {
-        node.submit_with_content(&caller, id, command, contents).await?
-    })
+    Ok(node.submit(&caller, id, command, contents).await?)
 }
 
 impl NumberedResponse for proto::ChangeAnswer {

@@ -73,18 +73,14 @@ calls! {
         = mail::CHECK_APPEND(CheckAppendRequest { caller, mailbox, size, charged_bytes }) for Session via checks;
 
     client {
-        async fn submit(&self, caller: &Caller, id: RequestId, command: Command) -> Result<Reply, StoreError> {
-            self.submit_change(caller, id, command, Vec::new()).await
-        }
-
-        async fn submit_with_content(
+        async fn submit(
             &self,
             caller: &Caller,
             id: RequestId,
             command: Command,
             contents: Vec<Bytes>,
         ) -> Result<Reply, StoreError> {
-            self.submit_change(caller, id, command, contents).await
+            self.send_change(caller, id, command, contents).await
         }
 
         async fn changes(&self, caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> Result<MailboxChanges, StoreError> {

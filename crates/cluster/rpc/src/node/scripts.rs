@@ -34,7 +34,8 @@ calls! {
             id: RequestId,
             command: ScriptCommand,
         ) -> Result<(), StoreError> {
-            self.submit(caller, id, Command::Script(command)).await.map(drop)
+            let command = Command::Script(command);
+            self.submit(caller, id, command, Vec::new()).await.map(drop)
         }
     }
 }

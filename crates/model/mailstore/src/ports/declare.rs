@@ -7,13 +7,13 @@
 /// `administration_calls!(table { ROWS })` expands to `table! { Administration [SIGNATURES] { ROWS } }`. It also imports
 /// the module `admin`, which must therefore re-export the types in the signatures.
 ///
-/// The same macro completes an implementation whose methods are mostly alike. Here, each method that is not written out gets the
-/// body `forward!(self, Mail::METHOD(ARGUMENTS))`:
+/// The same macro completes a test double whose methods are mostly alike. Here, each method that is not written out gets the
+/// body `down!(self, Mail::METHOD(ARGUMENTS))`. Product code writes every method out, so that a search for its name finds it.
 ///
 /// ```text
 /// mailstore::mail_calls!(
-///     #[others(forward)]
-///     impl Mail for Router {
+///     #[others(down)]
+///     impl Mail for FakeNode {
 ///         async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> { .. }
 ///     }
 /// );

@@ -38,15 +38,12 @@ port! {
         /// Commits a command and returns its reply. A retry with the same request id, over any route, returns the same
         /// reply and changes nothing.
         ///
-        /// # Errors
-        /// A rejection, or [`StoreError::OutcomeUnknown`] if the call was abandoned in flight.
-        async fn submit(&self, caller: &Caller, request: RequestId, command: Command) -> Result<Reply, StoreError>;
-
-        /// Like [`submit`](Self::submit), for a command whose small, not yet stored content is sent inline.
+        /// `contents` are the small messages that the command adds and that were not [uploaded](Self::upload) before.
         ///
         /// # Errors
-        /// Those of [`upload`](Self::upload) and of [`submit`](Self::submit).
-        async fn submit_with_content(
+        /// A rejection, or [`StoreError::OutcomeUnknown`] if the call was abandoned in flight. With contents, also those of
+        /// [`upload`](Self::upload).
+        async fn submit(
             &self,
             caller: &Caller,
             request: RequestId,

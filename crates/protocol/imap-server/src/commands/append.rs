@@ -44,17 +44,17 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
         Err(failure) => return Err(refuse(connection, failure)),
     };
     let load = connection.services.connections.load.track_usage();
-    let mut taken = AppendBatch::new(Arc::clone(&destination.location.store), load);
+    let mut batch = AppendBatch::new(Arc::clone(&destination.location.store), load);
     let mut announced = Some(append.message);
     while let Some(message) = announced.take() {
-        if destination.replaced.is_some() && taken.count() > 0 {
+        if destination.replaced.is_some() && batch.count() > 0 {
             // RFC 8508 §4.7.
             return Err(refuse(
                 connection,
                 Completion::bad("REPLACE takes one message").into(),
             ));
         }
-        receive_message(connection, &destination, &message, &mut taken).await?;
+        receive_message(connection, &destination, &message, &mut batch).await?;
         announced = match next(connection).await? {
             Input::AppendAnother(message) => Some(message),
             Input::AppendEnd => None,
@@ -64,7 +64,9 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
             _ => return Err(Disconnect::Silent.into()),
         };
     }
-    let added = connection.commit_in_progress(add(&destination, taken)).await?;
+    let added = connection
+        .commit_in_progress(finish_and_commit(&destination, batch))
+        .await?;
     let Reply::Appended(appended) = added? else {
         return Err(super::unexpected_reply());
     };
@@ -111,8 +113,8 @@ fn check_permitted(connection: &Connection, kind: CommandKind) -> Result<(), Fai
 impl Destination {
     /// Checks that the mailbox exists and has quota for `size` bytes, unless an earlier check implies it. For REPLACE,
     /// only the commit knows how much quota the old message frees.
-    async fn check(&self, size: u64, taken: &mut AppendBatch) -> Result<(), Failure> {
-        if size <= taken.checked_bytes {
+    async fn check(&self, size: u64, batch: &mut AppendBatch) -> Result<(), Failure> {
+        if size <= batch.checked_bytes {
             return Ok(());
         }
         let MailboxLocation { store, name, .. } = &self.location;
@@ -121,7 +123,7 @@ impl Destination {
             Err(StoreError::Rejected(Rejection::OverQuota)) if self.replaced.is_some() => {}
             checked => checked.map_err(status::for_target)?,
         }
-        taken.checked_bytes = size;
+        batch.checked_bytes = size;
         Ok(())
     }
 
@@ -164,25 +166,27 @@ impl Destination {
 }
 
 /// Adds the messages once all of them are uploaded.
-async fn add(destination: &Destination, mut taken: AppendBatch) -> Result<Reply, Failure> {
-    let (messages, held) = taken.finish().await.map_err(status::for_upload)?;
-    let added = add_stored(destination, messages, held).await;
+async fn finish_and_commit(destination: &Destination, mut batch: AppendBatch) -> Result<Reply, Failure> {
+    let (messages, inline_contents) = batch.finish().await.map_err(status::for_upload)?;
+    let added = commit_messages(destination, messages, inline_contents).await;
     added.map_err(status::for_target)
 }
 
 /// Commits the messages. If the mailbox has reached its keyword limit, new keywords are dropped: messages migrated from
 /// another server carry whatever keywords it had.
-async fn add_stored(
+async fn commit_messages(
     destination: &Destination,
     mut messages: Vec<NewMessage>,
-    held: Vec<Bytes>,
+    inline_contents: Vec<Bytes>,
 ) -> Result<Reply, StoreError> {
     let store = &destination.location.store;
     if messages.iter().all(|message| message.flags.keywords.is_empty()) {
-        return store.add_messages(destination.command(messages), held).await;
+        return store
+            .add_messages(destination.command(messages), inline_contents)
+            .await;
     }
     let command = destination.command(messages.clone());
-    match store.add_messages(command, held.clone()).await {
+    match store.add_messages(command, inline_contents.clone()).await {
         Err(StoreError::Rejected(Rejection::TooManyKeywords)) => {}
         added => return added,
     }
@@ -190,7 +194,9 @@ async fn add_stored(
     for message in &mut messages {
         message.flags.keywords.retain(|keyword| known.contains(keyword));
     }
-    store.add_messages(destination.command(messages), held).await
+    store
+        .add_messages(destination.command(messages), inline_contents)
+        .await
 }
 
 /// Returns the keywords defined in a mailbox.
@@ -207,19 +213,19 @@ async fn receive_message(
     connection: &mut Connection,
     destination: &Destination,
     message: &AppendMessage,
-    taken: &mut AppendBatch,
+    batch: &mut AppendBatch,
 ) -> Result<(), Failure> {
-    if taken.count() >= MESSAGES_MAX {
+    if batch.count() >= MESSAGES_MAX {
         return Err(refuse(connection, Rejection::TooManyMessages.into()));
     }
     let time_max = connection.services.options.times.append_max;
     let received = match message.data {
         MessageData::Literal { literal, .. } => {
-            let upload = request_literal(connection, destination, literal, taken).await?;
-            tokio::time::timeout(time_max, receive(connection, literal, upload)).await
+            let upload = request_literal(connection, destination, literal, batch).await?;
+            tokio::time::timeout(time_max, receive_literal(connection, literal, upload)).await
         }
         MessageData::Parts => {
-            let received = Box::pin(catenate::receive(connection, destination, taken));
+            let received = Box::pin(catenate::receive(connection, destination, batch));
             tokio::time::timeout(time_max, received).await
         }
     };
@@ -232,7 +238,7 @@ async fn receive_message(
     let internal_date = convert::internal_date(message.internal_date, environment.now());
     let mut email_id = [0; 12];
     environment.fill_random(&mut email_id);
-    taken.add(received, move |stored| NewMessage {
+    batch.add(received, move |stored| NewMessage {
         blob: stored.blob,
         size: stored.size,
         flags,
@@ -248,9 +254,9 @@ async fn request_literal(
     connection: &mut Connection,
     destination: &Destination,
     literal: Literal,
-    taken: &mut AppendBatch,
+    batch: &mut AppendBatch,
 ) -> Result<Option<Box<dyn BlobUpload>>, Failure> {
-    let upload = match begin(connection, destination, literal, taken).await {
+    let upload = match check_and_begin_upload(connection, destination, literal, batch).await {
         Ok(upload) => upload,
         Err(failure) => return Err(refuse(connection, failure)),
     };
@@ -263,11 +269,11 @@ async fn request_literal(
 
 /// Checks mailbox existence, quota, size and free space before requesting the literal. Returns the upload, as
 /// [`request_literal`] does.
-async fn begin(
+async fn check_and_begin_upload(
     connection: &Connection,
     destination: &Destination,
     literal: Literal,
-    taken: &mut AppendBatch,
+    batch: &mut AppendBatch,
 ) -> Result<Option<Box<dyn BlobUpload>>, Failure> {
     let size = literal.bytes;
     if size > u64::from(connection.services.options.command.append_bytes_max) {
@@ -277,11 +283,11 @@ async fn begin(
         // Some clients send an empty literal to cancel the command (RFC 3502 §6.3.11).
         return Err(empty());
     }
-    taken.reserve(size).await.map_err(status::for_upload)?;
+    batch.reserve(size).await.map_err(status::for_upload)?;
     // Skip the check for small non-synchronizing literals: the bytes arrive regardless, and the commit checks the
     // mailbox and the quota.
-    if literal.synchronising || taken.bytes + size > INLINE_MESSAGE_BYTES_MAX {
-        destination.check(size, taken).await?;
+    if literal.synchronising || batch.bytes + size > INLINE_MESSAGE_BYTES_MAX {
+        destination.check(size, batch).await?;
     }
     if size <= INLINE_MESSAGE_BYTES_MAX {
         return Ok(None);
@@ -309,12 +315,12 @@ fn upload_timed_out(connection: &Connection) -> Failure {
 /// Rejects the announced message. A synchronizing literal is never sent. The framer discards others up to a limit,
 /// beyond which the connection is closed.
 fn refuse(connection: &mut Connection, failure: Failure) -> Failure {
-    let comes = connection.client.framer.refuse_message();
+    let unread_bytes = connection.client.framer.refuse_message();
     let completion = match failure.into_completion() {
         Ok(completion) => completion,
-        Err(over) => return over.into(),
+        Err(disconnect) => return disconnect.into(),
     };
-    if comes > discard_bytes_max(&connection.services.options) {
+    if unread_bytes > discard_bytes_max(&connection.services.options) {
         return Disconnect::Bye(
             Some(ResponseCode::TooBig),
             "Message was rejected and is too large to skip",
@@ -325,7 +331,7 @@ fn refuse(connection: &mut Connection, failure: Failure) -> Failure {
 }
 
 /// Streams the literal to the storage, or buffers it. Once requested, it is read to the end even if the storage fails.
-async fn receive(
+async fn receive_literal(
     connection: &mut Connection,
     literal: Literal,
     upload: Option<Box<dyn BlobUpload>>,
@@ -337,7 +343,7 @@ async fn receive(
     while missing > 0 {
         let before = chunk.len();
         let room = UPLOAD_CHUNK_BYTES_MAX - before % UPLOAD_CHUNK_BYTES_MAX;
-        announced(
+        with_pause_limit(
             pause,
             connection.client.read_message(&mut chunk, room.min(missing)),
         )
@@ -425,7 +431,7 @@ async fn discard_rest(connection: &mut Connection) -> Result<(), Failure> {
 }
 
 async fn next(connection: &mut Connection) -> Result<Input, Failure> {
-    announced(
+    with_pause_limit(
         connection.services.options.times.literal_pause_max,
         connection.client.next(),
     )
@@ -433,7 +439,7 @@ async fn next(connection: &mut Connection) -> Result<Input, Failure> {
 }
 
 /// Waits, with a timeout, for input that the client has announced.
-async fn announced<T>(
+async fn with_pause_limit<T>(
     pause: Duration,
     input: impl Future<Output = std::io::Result<T>>,
 ) -> Result<T, Failure> {

@@ -17,7 +17,7 @@ use replicas::independently;
 
 /// Size of one content chunk.
 pub const CHUNK_BYTES: u32 = 64 * 1024;
-/// About this much is read at once: a visit to another thread costs nearly as much as reading a chunk.
+/// About this much is read at once, because handing work to another thread costs nearly as much as reading a chunk.
 pub const PORTION_BYTES: u32 = 4 * CHUNK_BYTES;
 /// Number of portions that are read concurrently, so that the next is ready when the last has been sent.
 const CONCURRENT_PORTIONS: usize = 2;
@@ -137,7 +137,7 @@ pub(super) async fn local_content(
         .content_pool()
         .run_as(effort, move || read_some(&reader, group, &parts, policy).0);
     let mut chunks = store.disk_waits().watch(read).await.unwrap_or_default();
-    // A failure within a message would cost the client its connection.
+    // The content must end with a whole range. IMAP cannot report a failure within a message, except by disconnecting.
     chunks.truncate(
         chunks
             .iter()
@@ -147,7 +147,7 @@ pub(super) async fn local_content(
     chunks
 }
 
-/// A single chunk is too short to be worth reading concurrently with other work.
+/// Returns how long the ranges take to read. A single chunk counts as short, and is read without changing threads.
 fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
     let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
     if total_bytes <= u64::from(CHUNK_BYTES) {
@@ -222,7 +222,8 @@ fn read_all(
             .map(|chunks| (parts, chunks))
     });
     let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
-        // The previous portion may have fetched the same body since. An error within a message costs the client its connection.
+        // This portion was read ahead, and the previous one may have fetched the missing body since. Reading again avoids an
+        // error within a message, which IMAP can report only by disconnecting.
         let failed = parts
             .get(chunks.len().saturating_sub(1))
             .and_then(|part| part.message);

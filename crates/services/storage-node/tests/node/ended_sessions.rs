@@ -88,7 +88,7 @@ async fn read_and_write(session: &mut Session) -> [Option<StoreError>; 2] {
         session.router.mailbox_tree(&session.caller).await.err(),
         session
             .router
-            .submit(&session.caller, request, create)
+            .submit(&session.caller, request, create, Vec::new())
             .await
             .err(),
     ]

@@ -91,7 +91,11 @@ async fn a_retry_changes_nothing_and_gets_the_same_reply() {
     let (_world, mut session) = world().await;
     let request = session.request();
     let create = Command::Mailbox(create("once"));
-    let submit = || session.router.submit(&session.caller, request, create.clone());
+    let submit = || {
+        session
+            .router
+            .submit(&session.caller, request, create.clone(), Vec::new())
+    };
     let first = submit().await.expect("created");
     assert!(matches!(first, Reply::Created { .. }));
     assert_eq!(submit().await, Ok(first));
@@ -102,7 +106,11 @@ async fn a_retry_changes_nothing_and_gets_the_same_reply() {
         create: false,
     });
     let request = session.request();
-    let submit = || session.router.submit(&session.caller, request, append.clone());
+    let submit = || {
+        session
+            .router
+            .submit(&session.caller, request, append.clone(), Vec::new())
+    };
     let first = submit().await;
     assert!(matches!(first, Ok(Reply::Appended(_))), "{first:?}");
     assert_eq!(submit().await, first);

@@ -92,7 +92,10 @@ async fn session_cannot_administer_or_impersonate() {
     let (_world, mut session) = world().await;
     let request = session.request();
     let suspend = Command::Account(AccountCommand::SetSuspended(true));
-    let refused = session.router.submit(&session.caller, request, suspend).await;
+    let refused = session
+        .router
+        .submit(&session.caller, request, suspend, Vec::new())
+        .await;
     assert_eq!(refused, Err(StoreError::Unauthorized));
     let create = Command::Mailbox(MailboxCommand::Create {
         name: name("x"),
@@ -102,7 +105,10 @@ async fn session_cannot_administer_or_impersonate() {
         session: SessionId([1; 16]),
         ..session.request()
     };
-    let refused = session.router.submit(&session.caller, foreign, create).await;
+    let refused = session
+        .router
+        .submit(&session.caller, foreign, create, Vec::new())
+        .await;
     assert_eq!(refused, Err(StoreError::Unauthorized));
 }
 

@@ -118,7 +118,11 @@ impl Mail for MemoryStore {
         caller: &Caller,
         request: RequestId,
         command: Command,
+        contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
+        for content in contents {
+            store_content(self.upload(caller, content.len() as u64).await?, content).await?;
+        }
         self.query_rows(caller, |state, _| match &command {
             Command::Account(_) if !state.sessions_set_limits => Err(StoreError::Unauthorized),
             _ => Ok(()),
@@ -131,19 +135,6 @@ impl Mail for MemoryStore {
             return Err(StoreError::OutcomeUnknown);
         }
         reply
-    }
-
-    async fn submit_with_content(
-        &self,
-        caller: &Caller,
-        request: RequestId,
-        command: Command,
-        contents: Vec<Bytes>,
-    ) -> Result<Reply, StoreError> {
-        for content in contents {
-            store_content(self.upload(caller, content.len() as u64).await?, content).await?;
-        }
-        self.submit(caller, request, command).await
     }
 
     async fn transferred(

@@ -28,7 +28,7 @@ impl Scripts for MemoryStore {
         request: RequestId,
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
-        self.submit(caller, request, Command::Script(command))
+        self.submit(caller, request, Command::Script(command), Vec::new())
             .await
             .map(drop)
     }

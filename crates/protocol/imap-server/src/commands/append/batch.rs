@@ -42,8 +42,8 @@ pub(super) struct AppendBatch {
     /// Messages that are uploaded or buffered here, by position in the command.
     ready: BTreeMap<usize, NewMessage>,
     /// Contents sent inline with the commit.
-    held: Vec<Bytes>,
-    held_bytes: u64,
+    inline_contents: Vec<Bytes>,
+    inline_bytes: u64,
     /// Accounts for those bytes in the memory held by all connections.
     load: BufferUsage,
     storing: JoinSet<Stored>,
@@ -61,8 +61,8 @@ impl AppendBatch {
             bytes: 0,
             checked_bytes: 0,
             ready: BTreeMap::new(),
-            held: Vec::new(),
-            held_bytes: 0,
+            inline_contents: Vec::new(),
+            inline_bytes: 0,
             load,
             storing: JoinSet::new(),
             storing_bytes: 0,
@@ -107,10 +107,10 @@ impl AppendBatch {
                 size: u32::try_from(bytes).expect("invariant: inline contents are small"),
             };
             self.ready.insert(position, describe(named));
-            self.held.push(received.rest);
-            self.held_bytes += bytes;
+            self.inline_contents.push(received.rest);
+            self.inline_bytes += bytes;
             self.load
-                .set(usize::try_from(self.held_bytes).unwrap_or(usize::MAX));
+                .set(usize::try_from(self.inline_bytes).unwrap_or(usize::MAX));
             return;
         }
         self.storing_bytes += storing_bytes(bytes);
@@ -129,11 +129,11 @@ impl AppendBatch {
             self.record_upload(stored)?;
         }
         let messages = std::mem::take(&mut self.ready).into_values().collect();
-        Ok((messages, std::mem::take(&mut self.held)))
+        Ok((messages, std::mem::take(&mut self.inline_contents)))
     }
 
     fn fits_inline(&self, bytes: u64) -> bool {
-        bytes <= INLINE_MESSAGE_BYTES_MAX && self.held_bytes + bytes <= INLINE_TOTAL_BYTES_MAX
+        bytes <= INLINE_MESSAGE_BYTES_MAX && self.inline_bytes + bytes <= INLINE_TOTAL_BYTES_MAX
     }
 
     fn record_upload(&mut self, stored: Result<Stored, JoinError>) -> Result<(), StoreError> {

@@ -26,9 +26,9 @@ use crate::status;
 pub(super) async fn receive(
     connection: &mut Connection,
     destination: &Destination,
-    taken: &mut AppendBatch,
+    batch: &mut AppendBatch,
 ) -> Result<Received, Failure> {
-    let mut message = match begin(connection, destination, taken).await {
+    let mut message = match begin(connection, destination, batch).await {
         Ok(message) => message,
         Err(failure) => return Err(refuse(connection, failure)),
     };
@@ -58,12 +58,12 @@ pub(super) async fn receive(
 async fn begin(
     connection: &Connection,
     destination: &Destination,
-    taken: &mut AppendBatch,
+    batch: &mut AppendBatch,
 ) -> Result<MessageBuilder, Failure> {
-    let reserving = taken.reserve(UPLOAD_BUFFER_BYTES_MAX as u64);
+    let reserving = batch.reserve(UPLOAD_BUFFER_BYTES_MAX as u64);
     reserving.await.map_err(status::for_upload)?;
-    destination.check(1, taken).await?;
-    let room = destination.quota_room(taken.bytes).await?;
+    destination.check(1, batch).await?;
+    let room = destination.quota_room(batch.bytes).await?;
     let bytes_max = u64::from(connection.services.options.command.append_bytes_max);
     Ok(MessageBuilder::new(&destination.location, bytes_max, room))
 }

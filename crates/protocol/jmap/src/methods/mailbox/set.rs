@@ -192,7 +192,7 @@ impl Editor<'_, '_> {
         let request = self.call.next_request();
         let mail = &home.service.parts.mail;
         let submitted = home.call("submit", |caller| async move {
-            mail.submit(&caller, request, command.clone()).await
+            mail.submit(&caller, request, command.clone(), Vec::new()).await
         });
         self.call.changing(submitted).await.map(drop)
     }
