@@ -10,6 +10,7 @@ mod metrics;
 mod names;
 mod owners;
 mod purity;
+mod request_paths;
 mod rfc;
 mod sizes;
 pub mod source;
@@ -69,6 +70,7 @@ const RULES: &[(&str, Rule)] = &[
     ("test-code", test_code::check),
     ("documentation", documentation::check),
     ("lints", lints::check),
+    ("request-paths", request_paths::check),
     ("metrics", metrics::check),
     ("rfc", rfc::check),
     ("words", words::check),
