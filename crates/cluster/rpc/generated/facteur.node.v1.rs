@@ -1857,6 +1857,12 @@ pub struct ProcessReport {
     /// The directory whose file system has reached its reserve, if the data directory spans several.
     #[prost(string, optional, tag = "27")]
     pub full_directory: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether a damaged snapshot has kept its start from rebuilding the tables for another engine, data key or shard count.
+    #[prost(bool, tag = "28")]
+    pub keeps_old_tables: bool,
+    /// The size of a storage node's tables, if their engine is sled.
+    #[prost(uint64, optional, tag = "29")]
+    pub sled_table_bytes: ::core::option::Option<u64>,
 }
 /// A background job that keeps failing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

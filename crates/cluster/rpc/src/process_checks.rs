@@ -74,6 +74,10 @@ pub struct ProcessReport {
     pub failing_jobs: Vec<FailingJob>,
     /// The directory whose file system has reached its reserve, if the data directory spans several.
     pub full_directory: Option<String>,
+    /// Whether a damaged snapshot has kept its start from rebuilding the tables for another engine, data key or shard count.
+    pub keeps_old_tables: bool,
+    /// The size of a storage node's tables, if their engine is sled.
+    pub sled_table_bytes: Option<u64>,
 }
 
 /// A background job that keeps failing.
@@ -226,7 +230,7 @@ messages! {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
-        failing_jobs, full_directory,
+        failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
     };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
