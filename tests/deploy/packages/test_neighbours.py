@@ -107,7 +107,7 @@ def test_postfix_verifies_recipients_and_delivers(
         service.run("dpkg-reconfigure", "--frontend=noninteractive", package)
     service.run("systemctl", "start", "postfix")
     for heading in ["Postfix", "Unix sockets for Postfix"]:
-        service.follow(repository / "docs/install/installation.md", heading)
+        service.follow(repository / "docs/install/mta.md", heading)
         send_mail(podman, elsewhere, f"Subject: {heading}")
 
 
