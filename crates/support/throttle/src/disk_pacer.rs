@@ -2,6 +2,8 @@
 //!
 //! A job works in short steps. While users' reads or writes are slow, each step is followed by a pause in proportion to its time, so
 //! that all jobs together use the disks for a quarter of the time. Users then keep three quarters, whatever the disks can do.
+//!
+//! [`DiskJob::LeaderScan`] is the exception. It yields to any user, and has a quarter of its own, because queued mail waits for it.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -37,6 +39,8 @@ pub enum DiskJob {
     Compaction,
     /// Full-text indexing.
     Indexing,
+    /// A new leader's scan of its accounts.
+    LeaderScan,
     /// The copy of a split or a slot move.
     Move,
     /// Offloading to the bucket.
@@ -49,10 +53,11 @@ pub enum DiskJob {
 
 impl DiskJob {
     /// All of them.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Backup,
         Self::Compaction,
         Self::Indexing,
+        Self::LeaderScan,
         Self::Move,
         Self::Offload,
         Self::Refill,
@@ -66,6 +71,7 @@ impl DiskJob {
             Self::Backup => "backup",
             Self::Compaction => "compaction",
             Self::Indexing => "indexing",
+            Self::LeaderScan => "leader_scan",
             Self::Move => "move",
             Self::Offload => "offload",
             Self::Refill => "refill",
@@ -87,6 +93,8 @@ pub struct DiskPacer(Arc<Mutex<State>>);
 struct State {
     /// When a user's read or write was last slow.
     user_waited: Option<Instant>,
+    /// When a user last read or changed the tables, however quickly.
+    user_seen: Option<Instant>,
     jobs: [JobState; DiskJob::ALL.len()],
 }
 
@@ -116,9 +124,17 @@ impl DiskPacer {
 
     /// Notes how long a user's write has taken to become durable.
     pub fn note_write(&self, took: Duration) {
+        let now = Instant::now();
+        let mut state = self.0.lock();
+        state.user_seen = Some(now);
         if took >= SLOW_WRITE {
-            self.0.lock().user_waited = Some(Instant::now());
+            state.user_waited = Some(now);
         }
+    }
+
+    /// Notes that a user is about to read the tables. The engines do not tell how long such a read waits for the disk.
+    pub fn note_query(&self) {
+        self.0.lock().user_seen = Some(Instant::now());
     }
 
     /// Returns for how long a job has been made to pause since the start.
@@ -136,13 +152,19 @@ impl State {
         // Concurrent steps of a job count once for the time that they share.
         let previous = self.jobs[job as usize].stepped.replace(now);
         let began = previous.map_or(began, |previous| previous.max(began));
-        if !is_within(self.user_waited, YIELD_TIME) {
+        let is_scan = job == DiskJob::LeaderScan;
+        let is_needed =
+            is_within(self.user_waited, YIELD_TIME) || (is_scan && is_within(self.user_seen, YIELD_TIME));
+        if !is_needed {
             return;
         }
-        let is_active = |other: &DiskJob| is_within(self.jobs[*other as usize].stepped, 2 * PAUSE_MAX);
+        let shares_time = |other: &DiskJob| {
+            (*other == DiskJob::LeaderScan) == is_scan
+                && is_within(self.jobs[*other as usize].stepped, 2 * PAUSE_MAX)
+        };
         let weights: u32 = DiskJob::ALL
             .into_iter()
-            .filter(is_active)
+            .filter(shares_time)
             .map(DiskJob::weight)
             .sum();
         let cost = now.duration_since(began) * TIME_DIVISOR * weights / job.weight();
@@ -257,7 +279,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_do_not_pause_while_users_are_served_quickly() {
-        assert_eq!(shares(SLOW_READ / 2, STEP, &DiskJob::ALL).await, [100; 7]);
+        assert_eq!(shares(SLOW_READ / 2, STEP, &DiskJob::ALL).await, [100; 8]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -273,6 +295,25 @@ mod tests {
             shares(SLOW_READ, STEP, &[Backup, Refill, Scrub]).await,
             [3, 19, 3]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leader_scan_keeps_its_quarter_beside_other_jobs() {
+        use DiskJob::{Backup, LeaderScan, Refill, Scrub};
+        assert_eq!(
+            shares(SLOW_READ, STEP, &[Backup, LeaderScan, Refill, Scrub]).await,
+            [3, 25, 19, 3]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_leader_scan_yields_to_reads_of_the_tables() {
+        let pacer = DiskPacer::default();
+        pacer.note_query();
+        for (job, pause) in [(DiskJob::Backup, Duration::ZERO), (DiskJob::LeaderScan, 3 * STEP)] {
+            pacer.pace(job).query(sleep(STEP)).await;
+            assert_eq!(pacer.paused(job), pause);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -19,6 +19,7 @@ use mailstore_engine::rows::{MemoryRows, ReadRows};
 use topology::{FeatureLevel, Topology};
 
 use super::{PlacementEpoch, Replicas};
+use crate::content::Content;
 use crate::content::ReferencedBlobs;
 use crate::replication::{AccountPredicate, Leadership, Replication, RowQuery};
 use crate::slots::refusal;
@@ -136,6 +137,7 @@ impl Replication for Replicas {
     }
 
     async fn read_barrier(&self, group: GroupId) -> Result<(), StoreError> {
+        self.inner.content.pacer().note_query();
         self.check_serves(group).await?;
         let barrier = self.group(group)?.read_barrier().await;
         barrier.map_err(|error| self.store_error(&error))?;
