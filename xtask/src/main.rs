@@ -14,6 +14,10 @@ mod codegen;
 mod fix;
 mod fuzz;
 mod generated;
+/// The names of the jobs, which the catalog lists; included for the same reason.
+#[path = "../../crates/support/jobs/src/name.rs"]
+#[expect(dead_code, reason = "the catalog needs only the names")]
+mod jobs;
 mod manual;
 mod package;
 mod proto;
@@ -29,6 +33,8 @@ mod tidy;
 mod upgrade;
 mod verify;
 mod workspace_hack;
+
+use jobs::JobName;
 
 use std::process::ExitCode;
 

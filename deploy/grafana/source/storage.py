@@ -530,8 +530,8 @@ JOBS = Row(
     (
         Panel(
             "Failing jobs",
-            "Time from the first to the last of each job's failures in a row. It rises with each retry, until one "
-            "succeeds. BackgroundJobFailing fires at ten minutes, and `facteur doctor` shows the error.",
+            "Time since each job's first failure in a row, or since the last progress of a round that hangs. "
+            "BackgroundJobFailing fires at ten minutes, and `facteur doctor` shows the error.",
             (
                 Query(
                     f"max by ({PROCESS}, task) ({with_tasks('facteur_job_failing_seconds{$where}')}) > 0",

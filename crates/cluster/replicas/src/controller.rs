@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use jobs::{Runner, Schedule};
+use jobs::{JobName, Runner, Schedule};
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 use topology::{NodeLiveness, PlanLimits, Topology};
@@ -87,9 +87,9 @@ impl Controller {
                 replicas, options, ..
             } = &*this;
             let mut runner = Runner::new(replicas.jobs());
-            runner.spawn(this.schedule("leaders"), Leaders::new(&this));
-            runner.spawn(this.schedule("splits"), Splits::new(&this));
-            runner.spawn(this.schedule("replica_changes"), Repairs::new(&this));
+            runner.spawn(this.schedule(JobName::Leaders), Leaders::new(&this));
+            runner.spawn(this.schedule(JobName::Splits), Splits::new(&this));
+            runner.spawn(this.schedule(JobName::ReplicaChanges), Repairs::new(&this));
             slots::spawn_mover(&mut runner, replicas, options.interval);
             replicas.spawn_bootstrap(&mut runner);
             replicas.spawn_measuring(&mut runner, options.rebalances, options.group_bytes_max);
@@ -98,7 +98,7 @@ impl Controller {
     }
 
     /// A failure never delays the next round, which may be the one that ends a pause in writes.
-    fn schedule(&self, name: &'static str) -> Schedule {
+    fn schedule(&self, name: JobName) -> Schedule {
         let interval = self.options.interval;
         Schedule::new(name, interval / FAST_ROUND_SHARE, interval).starting_after(self.interval())
     }

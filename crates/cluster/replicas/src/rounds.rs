@@ -7,20 +7,14 @@ use jobs::{Round, RoundError};
 use mailstore::{GroupId, Outage, StoreError};
 use parking_lot::Mutex;
 
-/// The causes of [`StoreError::Unavailable`] while a replica is being filled, which can take hours. They come from other nodes as
-/// texts, also from released versions, and therefore never change.
-pub(crate) const REPLICA_BEHIND: &str = "the replica is catching up";
-pub(crate) const NEW_VOTER_BEHIND: &str = "the new voter has not caught up yet";
-pub(crate) const QUORUM_BEHIND: &str = "no quorum of the voters has caught up yet";
-
-/// Returns the cause if an error says only that a replica is still being filled.
-pub(crate) fn awaited_replica(error: &StoreError) -> Option<&'static str> {
-    let StoreError::Unavailable(Outage::Described(cause)) = error else {
-        return None;
-    };
-    [REPLICA_BEHIND, NEW_VOTER_BEHIND, QUORUM_BEHIND]
-        .into_iter()
-        .find(|known| cause.starts_with(known))
+/// Returns the cause if an error says only that a replica is still being filled, which can take hours.
+pub(crate) fn awaited_replica(error: &StoreError) -> Option<&Outage> {
+    match error {
+        StoreError::Unavailable(
+            cause @ (Outage::ReplicaBehind | Outage::NewVoterBehind | Outage::QuorumBehind),
+        ) => Some(cause),
+        _ => None,
+    }
 }
 
 /// The outcome of a round that goes on after a group has failed. It keeps the first failure.
@@ -43,6 +37,11 @@ impl GroupFailures {
         tracing::debug!(group = group.0, %cause, "a background job failed in a group");
         self.0
             .get_or_insert_with(|| RoundError::of(format_args!("group {}", group.0), cause));
+    }
+
+    /// Adds a failure of work that belongs to no group.
+    pub fn add_other(&mut self, error: RoundError) {
+        self.0.get_or_insert(error);
     }
 
     /// Returns the first failure.

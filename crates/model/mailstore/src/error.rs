@@ -250,6 +250,15 @@ pub enum Outage {
     /// The named cluster has no backups at the destination.
     #[error("no cluster of that id has saved there; `facteur backup list` names those that have")]
     NoSuchCluster,
+    /// The replica is being filled, and its rows are incomplete.
+    #[error("the replica is catching up")]
+    ReplicaBehind,
+    /// A replica that is about to vote still lacks entries or bodies.
+    #[error("the new voter has not caught up yet")]
+    NewVoterBehind,
+    /// Too many of a group's voters still lack entries or bodies.
+    #[error("no quorum of the voters has caught up yet")]
+    QuorumBehind,
     /// Any other, with its description.
     #[error("{0}")]
     Described(Cow<'static, str>),

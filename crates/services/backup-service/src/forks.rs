@@ -8,7 +8,7 @@ use std::time::Duration;
 use backup::Position;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use jobs::{Round, Runner, Schedule};
+use jobs::{JobName, Round, Runner, Schedule};
 use mailstore::log_tail::LogTail;
 use mailstore::{AccountId, ErrorKind, GroupId, NodeId, StoreError, Takeover};
 use replicas::Replicas;
@@ -27,7 +27,7 @@ use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-const COMPARISON: Schedule = Schedule::new("backup_comparison", RETRY_DELAY, RETRY_DELAY);
+const COMPARISON: Schedule = Schedule::new(JobName::BackupComparison, RETRY_DELAY, RETRY_DELAY);
 /// How long a step waits for group 0, which may be electing a leader or have just been bootstrapped.
 const RECORD_TIME_MAX: Duration = Duration::from_secs(20);
 /// For how long after a takeover each destination that a node opens is compared again.

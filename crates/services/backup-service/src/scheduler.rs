@@ -9,7 +9,7 @@ use backup::{LogArchive, Scope};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use jobs::{Job, Round, Schedule};
+use jobs::{Job, JobName, Round, Schedule};
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, StoreError};
@@ -31,8 +31,8 @@ const TAKE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const CONCURRENT_GROUPS_MAX: usize = 8;
 /// How often to check whether a run is due.
 const RUN_INTERVAL: Duration = Duration::from_secs(10);
-const LOG: Schedule = Schedule::new("backup_log", Duration::ZERO, Duration::ZERO);
-const RUNS: Schedule = Schedule::new("backup_runs", RUN_INTERVAL, RUN_INTERVAL);
+const LOG: Schedule = Schedule::new(JobName::BackupLog, Duration::ZERO, Duration::ZERO);
+const RUNS: Schedule = Schedule::new(JobName::BackupRuns, RUN_INTERVAL, RUN_INTERVAL);
 /// A group's backoff after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(30);
 /// While the backup lacks bodies, the interval between runs doubles from [`RETRY_BACKOFF`] to this.

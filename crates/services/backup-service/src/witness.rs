@@ -7,7 +7,7 @@ use std::time::Duration;
 use backup::{Position, Repository, Writer};
 use consensus::LogPosition;
 use futures::{StreamExt, TryStreamExt, stream};
-use jobs::{NEVER, Round, Schedule};
+use jobs::{JobName, NEVER, Round, Schedule};
 use mailstore::StoreError;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ pub(crate) const UNCONFIRMED_TIME_MAX: Duration = Duration::from_hours(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const LOG_HEADS: Schedule =
-    Schedule::new("backup_log_heads", HEAD_INTERVAL, HEAD_INTERVAL).starting_after(HEAD_INTERVAL);
+    Schedule::new(JobName::BackupLogHeads, HEAD_INTERVAL, HEAD_INTERVAL).starting_after(HEAD_INTERVAL);
 
 impl NodeBackups {
     /// Returns whether this node may have been reverted to a snapshot, and nobody could tell it so yet.

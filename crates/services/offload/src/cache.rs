@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use jobs::{Round, Runner, Schedule};
+use jobs::{JobName, Round, Runner, Schedule};
 
 use crate::offloader::Offloader;
 
 /// Interval between checks whether the cache must give way to mail.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 const TRIM: Schedule =
-    Schedule::new("offload_cache_trim", TRIM_INTERVAL, TRIM_INTERVAL).starting_after(TRIM_INTERVAL);
+    Schedule::new(JobName::OffloadCacheTrim, TRIM_INTERVAL, TRIM_INTERVAL).starting_after(TRIM_INTERVAL);
 
 impl Offloader {
     pub(crate) fn spawn_cache_jobs(self: &Arc<Self>, runner: &mut Runner) {
         self.spawn(runner, TRIM, Self::trim_cache);
         let delay = self.options.times.claim_interval;
         let ageing =
-            Schedule::new("offload_cache_ageing", self.retry_interval(), delay).starting_after(delay);
+            Schedule::new(JobName::OffloadCacheAgeing, self.retry_interval(), delay).starting_after(delay);
         self.spawn(runner, ageing, Self::age_cache);
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use jobs::{Round, Runner, Schedule};
+use jobs::{JobName, Round, Runner, Schedule};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::{BlobId, GroupId, StoreError};
 use packs::{Bucket, BucketError, ObjectName};
@@ -42,7 +42,7 @@ impl Offloader {
         let retry = self.retry_interval().min(RETRY_PAUSE) + self.poll_interval();
         self.spawn(
             runner,
-            Schedule::new("offload_claim", retry, retry),
+            Schedule::new(JobName::OffloadClaim, retry, retry),
             Self::keep_claim,
         );
     }

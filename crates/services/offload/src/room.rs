@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use jobs::{Round, Runner, Schedule};
+use jobs::{JobName, Round, Runner, Schedule};
 use mailstore::ports::Administration;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::{BlobId, GroupId, StoreError};
@@ -19,7 +19,7 @@ use crate::offloader::Offloader;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const SCHEDULE: Schedule =
-    Schedule::new("offload_room", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
+    Schedule::new(JobName::OffloadRoom, POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
 /// An offloaded body stays at least this long after it was stored, for the entry that follows a new upload of it.
 const GRACE_MAX: Duration = Duration::from_secs(30);
 /// A round that frees nothing is repeated after this time, or after ten times its scans if that is longer.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
@@ -43,7 +43,7 @@ impl Offloader {
     /// Starts the jobs that keep the claim to the bucket, offload old mail, and look after the packs and the cache.
     pub fn spawn_jobs(self: &Arc<Self>, runner: &mut Runner) {
         let interval = self.retry_interval();
-        let runs = Schedule::new("offload_runs", interval, interval).starting_after(interval);
+        let runs = Schedule::new(JobName::OffloadRuns, interval, interval).starting_after(interval);
         runner.spawn(runs, Runs(Arc::clone(self)));
         self.spawn_claim(runner);
         self.spawn_scrub(runner);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::offload::{PackCommand, PackId, PackState};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
@@ -26,7 +26,7 @@ use crate::tally::Tally;
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DAMAGE: Schedule = Schedule::new(
-    "offload_damage",
+    JobName::OffloadDamage,
     LEADERSHIP_POLL_INTERVAL,
     LEADERSHIP_POLL_INTERVAL,
 );
@@ -145,7 +145,7 @@ impl Offloader {
             tried: BTreeMap::new(),
         };
         runner.spawn(
-            Schedule::new("offload_repairs", interval, interval).starting_after(interval),
+            Schedule::new(JobName::OffloadRepairs, interval, interval).starting_after(interval),
             suspects,
         );
     }

@@ -375,6 +375,11 @@ impl TextIndexes {
         self.list_searched(group);
         self.discard(group);
         self.stats.lock().reset_failures(group);
+        self.request_completion(group);
+    }
+
+    /// Has the messages that a group's index lacks queued without waiting for the next periodic completion.
+    pub(crate) fn request_completion(&self, group: GroupId) {
         self.rebuild_requests.lock().insert(group);
         self.order.notify_one();
     }

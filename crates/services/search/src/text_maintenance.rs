@@ -18,7 +18,7 @@ use consensus::CallCost;
 use disk::{DiskPath, Space};
 use fts::ContentKey;
 use futures::future::{BoxFuture, join_all};
-use jobs::{Job, Round, RoundError, Runner, Schedule};
+use jobs::{Job, JobName, Round, RoundError, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq, Rejection, StoreError};
 use mailstore_engine::read;
@@ -67,8 +67,8 @@ impl IndexSpace {
 }
 
 const COMPLETION: Schedule =
-    Schedule::new("index_completion", GROWTH_DELAY, GROWTH_INTERVAL).starting_after(GROWTH_DELAY);
-const SPACE_CHECK: Schedule = Schedule::new("index_space", SPACE_CHECK_INTERVAL, SPACE_CHECK_INTERVAL);
+    Schedule::new(JobName::IndexCompletion, GROWTH_DELAY, GROWTH_INTERVAL).starting_after(GROWTH_DELAY);
+const SPACE_CHECK: Schedule = Schedule::new(JobName::IndexSpace, SPACE_CHECK_INTERVAL, SPACE_CHECK_INTERVAL);
 
 /// Completes all indexes periodically, and one at once after a request to rebuild it.
 struct IndexCompletion {
@@ -85,6 +85,12 @@ impl Job for IndexCompletion {
     async fn round(&mut self) -> Round {
         let began = Instant::now();
         let rebuild = self.rebuild.take();
+        // This round queues again what a failed batch has left. If nothing is left, no other batch would end that failure.
+        self.service
+            .store
+            .replication()
+            .jobs()
+            .record(JobName::Indexing, Ok(()));
         let groups = rebuild.map_or_else(|| self.service.store.replication().groups(), |group| vec![group]);
         let mut failures = GroupFailures::default();
         for group in groups {
@@ -121,14 +127,22 @@ impl SearchService {
     }
 
     async fn run_indexer(&self, indexes: &Arc<TextIndexes>, is_spare: bool, stop: &CancellationToken) {
+        let jobs = self.store.replication().jobs();
+        let mut is_failing = false;
         while !stop.is_cancelled() {
             let (batch, priority) = indexes.next().await;
             let group = batch.group;
             let began = Instant::now();
             // Skipped messages are queued again later.
             if self.index_space() == IndexSpace::Ample {
-                self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
-                    .await;
+                let added = self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone());
+                let added = jobs.watch(JobName::Indexing, added).await;
+                // The first failure is retried at once. A lasting one waits for the next search or completion.
+                if added.is_err() && !is_failing {
+                    indexes.request_completion(group);
+                }
+                is_failing = added.is_err();
+                jobs.record(JobName::Indexing, added);
             }
             indexes.finish(group);
             if priority == IndexPriority::None {
@@ -180,7 +194,7 @@ impl SearchService {
         batch: Batch,
         is_spare: bool,
         stop: CancellationToken,
-    ) {
+    ) -> Result<(), RoundError> {
         let store = self.store.clone();
         let group = batch.group;
         let add = move || {
@@ -199,7 +213,7 @@ impl SearchService {
         if let Err(error) = &added {
             tracing::warn!(%error, "failed to index messages; will retry");
         }
-        self.store.replication().jobs().record("indexing", added);
+        added
     }
 
     /// Queues all messages that are missing from a group's index.

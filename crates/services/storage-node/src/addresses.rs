@@ -1,5 +1,7 @@
 //! Completes or rolls back interrupted account creations and renames (`crates/services/accounts/src/addresses.rs`).
 
+use std::collections::HashSet;
+
 use accounts::AccountRouter;
 use consensus::CallCost;
 use mailstore::address::AddressRecord;
@@ -15,13 +17,23 @@ pub struct UnsettledAddresses {
     found: Vec<(GroupId, AddressRecord)>,
 }
 
+impl UnsettledAddresses {
+    /// Takes over the records of `newer`, which replace the older findings of the same addresses.
+    pub(crate) fn append(&mut self, newer: &mut Self) {
+        let addresses: HashSet<_> = newer.found.iter().map(|(_, record)| &record.address).collect();
+        self.found
+            .retain(|(_, record)| !addresses.contains(&record.address));
+        self.found.append(&mut newer.found);
+    }
+}
+
 impl Node {
     /// Reconciles the address records that were already unsettled in the previous run, and returns their number. Then
     /// checks every record of those `groups` that this node leads against its account, with one call each. The
     /// interval between runs must be longer than any command takes.
     ///
     /// # Errors
-    /// The first, if the records of a group cannot be checked. The other groups are still checked.
+    /// The first, if a record cannot be reconciled or those of a group cannot be checked. The others are still attempted.
     pub async fn settle_addresses(
         &self,
         router: &AccountRouter,
@@ -29,6 +41,7 @@ impl Node {
         groups: &[GroupId],
     ) -> Result<u64, StoreError> {
         let mut settled = 0;
+        let mut outcome = Ok(());
         for (group, record) in std::mem::take(&mut unsettled.found) {
             match self.settle_address(router, group, &record).await {
                 Ok(is_reconciled) => settled += u64::from(is_reconciled),
@@ -40,15 +53,15 @@ impl Node {
                         "failed to reconcile an address record; will retry"
                     );
                     unsettled.found.push((group, record));
+                    outcome = outcome.and(Err(error));
                 }
             }
         }
-        let mut outcome = Ok(settled);
         for &group in groups {
             let found = self.note_unsettled(router, unsettled, group).await;
-            outcome = outcome.and_then(|settled| found.map(|()| settled));
+            outcome = outcome.and(found);
         }
-        outcome
+        outcome.map(|()| settled)
     }
 
     /// Replaces what is known to be unsettled in a group, for the next call of [`settle_addresses`](Self::settle_addresses).

@@ -5,7 +5,7 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
 use mailstore::account_lists::{AddressPage, NamedAccount, SMALL_DOMAIN_ACCOUNTS_MAX, Survey};
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
@@ -27,10 +27,9 @@ const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
 /// Pause between the searches for domains that lack their lists of accounts, and between the checks of the feature level before that.
 const MISSING_LISTS_PAUSE: Duration = Duration::from_mins(10);
 const FEATURE_LEVEL_PAUSE: Duration = Duration::from_secs(5);
-const MISSING_LISTS: Schedule = Schedule::new("domain_lists", Duration::from_mins(1), MISSING_LISTS_PAUSE);
-const PENDING_POLICIES: Schedule =
-    Schedule::new("domain_policies", Duration::from_mins(1), PENDING_POLICY_PAUSE)
-        .starting_after(PENDING_POLICY_PAUSE);
+const MISSING_LISTS: Schedule = Schedule::new(JobName::DomainLists, EARLY_RETRY, MISSING_LISTS_PAUSE);
+const PENDING_POLICIES: Schedule = Schedule::new(JobName::DomainPolicies, EARLY_RETRY, PENDING_POLICY_PAUSE)
+    .starting_after(PENDING_POLICY_PAUSE);
 
 #[async_trait]
 impl NodeTenants for Node {

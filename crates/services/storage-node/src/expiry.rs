@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use account_store::{MailEvent, UndeleteOptions};
 use consensus::CallCost;
-use jobs::{RoundError, Runner, Schedule};
+use jobs::{JobName, RoundError, Runner, Schedule};
 use mailstore::command::{AccountCommand, Command, Expire, MessageCommand, Subject};
 use mailstore::limits::EXPIRED_MESSAGES_MAX;
 use mailstore::mailbox::SpecialUse;
@@ -27,7 +27,7 @@ pub(crate) const FIRST_SCAN_DELAY: Duration = Duration::from_secs(15 * 60);
 /// Interval between the starts of two scans.
 const SCAN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// A retry scans all accounts again.
-const SCHEDULE: Schedule = Schedule::new("expiry", Duration::from_mins(10), Duration::from_hours(4))
+const SCHEDULE: Schedule = Schedule::new(JobName::Expiry, Duration::from_mins(2), Duration::from_hours(4))
     .starting_after(FIRST_SCAN_DELAY);
 /// Number of accounts scanned between pauses.
 pub(crate) const PAGE_ACCOUNTS: usize = 256;

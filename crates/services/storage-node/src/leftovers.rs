@@ -7,7 +7,7 @@ use std::time::Duration;
 use account_store::tables;
 use accounts::AccountRouter;
 use async_trait::async_trait;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
 use mailstore::command::Subject;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::ports::TenantAdministration;
@@ -23,7 +23,7 @@ const CHECK_PAUSE: Duration = Duration::from_mins(1);
 /// The pause before a group with findings is read again, in checks.
 const RESCAN_CHECKS: u64 = 5;
 const SCHEDULE: Schedule =
-    Schedule::new("domain_leftovers", CHECK_PAUSE, CHECK_PAUSE).starting_after(CHECK_PAUSE);
+    Schedule::new(JobName::DomainLeftovers, EARLY_RETRY, CHECK_PAUSE).starting_after(CHECK_PAUSE);
 
 struct LeftoverCheck {
     node: Node,

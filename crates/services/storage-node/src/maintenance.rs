@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use backup_service::BackupService;
 use futures::TryStreamExt;
 use futures::future::OptionFuture;
-use jobs::{Job, JobHealth, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobHealth, JobName, Round, RoundError, Runner, Schedule};
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::offload::PackCommand;
@@ -16,9 +16,10 @@ use mailstore::ports::NodeAdmin;
 use mailstore::query::AccountInfo;
 use mailstore::rights::SharingNotice;
 use mailstore::transfer::{TransferCommand, TransferNumber};
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
 use replicas::{BackgroundJob, GroupFailures};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use topology::OffloadPhase;
 
@@ -33,9 +34,8 @@ const ACCOUNT_SCAN_DELAY: Duration = Duration::from_secs(5 * 60);
 const ACCOUNT_SCAN_PAUSE: Duration = Duration::from_secs(3600);
 /// The time in which every group is scanned once.
 const ACCOUNT_SCAN_PERIOD: Duration = Duration::from_secs(24 * 3600);
-/// A retry waits as long as any run, so that a change which is still in progress is not taken for an interrupted one.
 const ACCOUNT_SCAN: Schedule =
-    Schedule::new("account_scan", ACCOUNT_SCAN_PAUSE, ACCOUNT_SCAN_PAUSE).starting_after(ACCOUNT_SCAN_DELAY);
+    Schedule::new(JobName::AccountScan, EARLY_RETRY, ACCOUNT_SCAN_PAUSE).starting_after(ACCOUNT_SCAN_DELAY);
 
 impl Node {
     /// Renews the token of every session in a share.
@@ -47,7 +47,7 @@ impl Node {
     /// number. The router reaches the groups of their addresses.
     ///
     /// # Errors
-    /// If a group cannot be listed.
+    /// If a group cannot be listed. Otherwise the first failure of a purge, after all others have been attempted.
     pub async fn purge_due_accounts(
         &self,
         router: &AccountRouter,
@@ -55,6 +55,7 @@ impl Node {
     ) -> Result<u64, StoreError> {
         let now = self.store.environment().expiry_now();
         let mut purged = 0;
+        let mut outcome = Ok(());
         for &group in groups {
             if !self.store.replication().leads(group) {
                 continue;
@@ -70,13 +71,17 @@ impl Node {
                 }
                 match self.purge(router, &info).await {
                     Ok(()) => purged += 1,
+                    Err(StoreError::Rejected(Rejection::AccountState)) => {
+                        tracing::info!(account = %account.id, "a removed account is not purged yet: it has queued work, or has been restored");
+                    }
                     Err(error) => {
                         tracing::warn!(account = %account.id, %error, "failed to purge a removed account; will retry");
+                        outcome = outcome.and(Err(error));
                     }
                 }
             }
         }
-        Ok(purged)
+        outcome.map(|()| purged)
     }
 
     /// Scans one group, if this node leads it. A failed part does not hold up the others.
@@ -184,6 +189,7 @@ impl Node {
         // The others wait for events instead of a period.
         tokio::join!(
             runner.run(stop.clone()),
+            stop.run_until_cancelled(self.jobs().keep_logging()),
             self.authenticator.maintain_sessions(&stop),
             stop.run_until_cancelled(self.authenticator.watch_masters(&router)),
             stop.run_until_cancelled(find_targets),
@@ -230,7 +236,11 @@ struct AccountScan {
     router: AccountRouter,
     /// Loaded by the first run.
     turns: Option<GroupSchedule>,
+    /// The addresses that recent scans have found unsettled, and the end of the last scan. Their change may still be in progress.
     unsettled: UnsettledAddresses,
+    last_scan: Instant,
+    /// Those that were found a whole pause ago, and are reconciled if they are still unsettled.
+    interrupted: UnsettledAddresses,
     /// The groups whose last scan has failed, in the order of their retries.
     failed: Vec<GroupId>,
 }
@@ -242,6 +252,8 @@ impl AccountScan {
             router: router.clone(),
             turns: None,
             unsettled: UnsettledAddresses::default(),
+            last_scan: Instant::now(),
+            interrupted: UnsettledAddresses::default(),
             failed: Vec::new(),
         }
     }
@@ -258,11 +270,18 @@ impl Job for AccountScan {
                 GroupSchedule::load(&node.store, BackgroundJob::AccountScan, ACCOUNT_SCAN_PERIOD).await,
             ),
         };
+        // An early retry must not take a change that is still in progress for an interrupted one.
+        if self.last_scan.elapsed() >= ACCOUNT_SCAN_PAUSE {
+            self.interrupted.append(&mut self.unsettled);
+        }
+        let mut failures = GroupFailures::default();
         // Without groups, this only reconciles what earlier runs have found.
-        node.settle_addresses(router, &mut self.unsettled, &[]).await?;
+        if let Err(error) = node.settle_addresses(router, &mut self.interrupted, &[]).await {
+            failures.add_other(RoundError::of("an interrupted address change", error));
+        }
         let due: Vec<_> = std::iter::from_fn(|| turns.take_due()).collect();
         let has_due = !due.is_empty();
-        let mut failures = GroupFailures::default();
+        let has_scans = has_due || !self.failed.is_empty();
         let mut retries = std::mem::take(&mut self.failed);
         retries.retain(|group| !due.contains(group));
         let mut retries = retries.into_iter();
@@ -283,6 +302,9 @@ impl Job for AccountScan {
             }
         }
         self.failed = retries.chain(failed).collect();
+        if has_scans {
+            self.last_scan = Instant::now();
+        }
         if has_due {
             turns.save().await;
         }

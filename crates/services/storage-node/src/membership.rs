@@ -15,11 +15,13 @@ use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, FeatureLevel, NodeState, Rejection, Topology};
 
 use crate::node::Node;
-use jobs::RoundError;
+use jobs::{JobName, NEVER, Round, RoundError, Schedule};
 use replicas::{Placement, Replicas, Replication, StartError, check_membership};
 
 /// Delay before a retry.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A retry reads all accounts again.
+const DOMAIN_INDEX: Schedule = Schedule::new(JobName::DomainIndex, RETRY_DELAY, Duration::from_secs(30));
 
 /// This node's membership in its cluster.
 #[derive(Clone)]
@@ -46,14 +48,15 @@ impl Membership {
         let mut runner = self.node.runner();
         self.spawn_reconciliation(&mut runner);
         self.node.backups.spawn_comparison(&mut runner, &self.replicas);
+        self.replicas.spawn_erasure(&mut runner);
+        let this = Arc::new(self.clone());
+        runner.spawn(DOMAIN_INDEX, move || Arc::clone(&this).index_domains());
         let work = async {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
                 ended = self.reconcile_replicas() => ended,
-                () = self.replicas.keep_erasing_departed() => Ok(()),
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
-                () = self.index_domains() => Ok(()),
                 () = runner.run(stop.clone()) => Ok(()),
                 refused = self.announce() => refused,
             }
@@ -84,14 +87,18 @@ impl Membership {
                 }
             }
             if let Some(topology) = newest {
-                let adopted = self.adopt(&topology).await.map_err(RoundError::from);
+                let adopted = self
+                    .replicas
+                    .jobs()
+                    .watch(JobName::ReplicaSetup, self.adopt(&topology));
+                let adopted = adopted.await.map_err(RoundError::from);
                 if let Err(error) = &adopted
                     && !is_failing
                 {
                     tracing::error!(%error, "failed to reconcile replicas with the topology; will retry");
                 }
                 is_failing = adopted.is_err();
-                self.replicas.jobs().record("replica_setup", adopted);
+                self.replicas.jobs().record(JobName::ReplicaSetup, adopted);
                 if is_failing {
                     tokio::time::sleep(RETRY_DELAY).await;
                     known.mark_changed();
@@ -141,31 +148,26 @@ impl Membership {
     }
 
     /// Sorts the accounts from before [`FeatureLevel::TENANTS`] into domains, and then their links, on the leader of the topology.
-    /// Never returns.
-    async fn index_domains(&self) {
-        let known = self.replicas.topology_cache();
-        while !known.get().is_some_and(|known| known.has_domain_index) {
-            if self.replicas.feature_level() >= FeatureLevel::TENANTS && self.replicas.leads_topology() {
-                match self.build_domain_index().await {
-                    Ok(0) => {}
-                    Ok(accounts) => tracing::info!(accounts, "sorted the existing accounts into domains"),
-                    Err(error) => {
-                        tracing::info!(%error, "failed to sort the existing accounts into domains; will retry")
-                    }
-                }
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
+    async fn index_domains(self: Arc<Self>) -> Round {
+        let Some(known) = self.replicas.topology_cache().get() else {
+            return Ok(RETRY_DELAY);
+        };
+        if known.has_domain_index && known.has_domain_links {
+            return Ok(NEVER);
         }
-        while !known.get().is_some_and(|known| known.has_domain_links) {
-            if self.replicas.feature_level() >= FeatureLevel::CUSTOMER_BORDERS
-                && self.replicas.leads_topology()
-                && let Err(error) = self.build_domain_links().await
-            {
-                tracing::info!(%error, "failed to sort the existing aliases and removed accounts into domains; will retry");
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
+        if !self.replicas.leads_topology() {
+            return Ok(RETRY_DELAY);
         }
-        std::future::pending().await
+        let level = self.replicas.feature_level();
+        if !known.has_domain_index && level >= FeatureLevel::TENANTS {
+            let accounts = self.build_domain_index().await?;
+            if accounts > 0 {
+                tracing::info!(accounts, "sorted the existing accounts into domains");
+            }
+        } else if known.has_domain_index && level >= FeatureLevel::CUSTOMER_BORDERS {
+            self.build_domain_links().await?;
+        }
+        Ok(RETRY_DELAY)
     }
 
     async fn build_domain_links(&self) -> Result<(), StoreError> {
@@ -206,30 +208,40 @@ impl Membership {
 
     /// Announces this node until the topology has registered it.
     async fn announce(&self) -> Result<(), StartError> {
+        let jobs = self.replicas.jobs();
         loop {
-            let peer_has_topology = self.ask_whether_member().await?;
-            let returning = self
-                .can_announce_node_id()
-                .then(|| self.replicas.placement().this);
-            // Without the returning node's id, the cluster could take it for a new node. So a peer must first have
-            // confirmed its membership.
-            if returning.is_some() || peer_has_topology || self.replicas.leads_topology() {
-                let announcement = Announcement {
-                    returning,
-                    ..self.announcement.clone()
-                };
-                match self.access.submit(&Command::Announce(announcement)).await {
-                    Ok(reply) => {
-                        if let Some(since) = self.handle_reply(reply).await? {
-                            self.follow_members(since).await;
-                            // The other tasks keep running.
-                            return std::future::pending().await;
-                        }
-                    }
-                    Err(error) => tracing::debug!(%error, "failed to announce this node; will retry"),
-                }
+            let attempt = jobs
+                .watch(JobName::Announcement, Box::pin(self.announce_once()))
+                .await?;
+            jobs.record(JobName::Announcement, attempt.clone().map(drop));
+            if let Ok(Some(since)) = attempt {
+                self.follow_members(since).await;
+                // The other tasks keep running.
+                return std::future::pending().await;
             }
             tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Returns the epoch since which the cluster has this node, or `None` while the cluster is forming. The inner error is one that a
+    /// retry may overcome.
+    async fn announce_once(&self) -> Result<Result<Option<Epoch>, RoundError>, StartError> {
+        let peer_has_topology = self.ask_whether_member().await?;
+        let returning = self
+            .can_announce_node_id()
+            .then(|| self.replicas.placement().this);
+        // Without the returning node's id, the cluster could take it for a new node. So a peer must first have
+        // confirmed its membership.
+        if returning.is_none() && !peer_has_topology && !self.replicas.leads_topology() {
+            return Ok(Ok(None));
+        }
+        let announcement = Announcement {
+            returning,
+            ..self.announcement.clone()
+        };
+        match self.access.submit(&Command::Announce(announcement)).await {
+            Ok(reply) => self.handle_reply(reply).await.map(Ok),
+            Err(error) => Ok(Err(error.into())),
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
-use jobs::{Round, RoundError, Runner, Schedule};
+use jobs::{JobName, Round, RoundError, Runner, Schedule};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command as Change, Subject};
 use mailstore::domain::DomainName;
@@ -30,9 +30,17 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(10);
 const DUPLICATES_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of accounts that are checked concurrently.
 const CONCURRENT_ACCOUNTS: usize = 32;
-const RESTORES: Schedule = Schedule::new("takeover_restores", RESTORE_RETRY_DELAY, RESTORE_RETRY_DELAY);
-const CHECKS: Schedule = Schedule::new("takeover_checks", POLL_INTERVAL, POLL_INTERVAL);
-const DUPLICATES: Schedule = Schedule::new("takeover_duplicates", DUPLICATES_INTERVAL, DUPLICATES_INTERVAL);
+const RESTORES: Schedule = Schedule::new(
+    JobName::TakeoverRestores,
+    RESTORE_RETRY_DELAY,
+    RESTORE_RETRY_DELAY,
+);
+const CHECKS: Schedule = Schedule::new(JobName::TakeoverChecks, POLL_INTERVAL, POLL_INTERVAL);
+const DUPLICATES: Schedule = Schedule::new(
+    JobName::TakeoverDuplicates,
+    DUPLICATES_INTERVAL,
+    DUPLICATES_INTERVAL,
+);
 
 impl Membership {
     /// Starts this node's share of each reconciliation. A long restore does not delay the checks, without which unknown addresses are

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use consensus::CallCost;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
 use mailstore::command::{Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::time::{ClockStep, Timestamp};
@@ -24,10 +24,10 @@ use crate::expiry::{FIRST_SCAN_DELAY, PAGE_ACCOUNTS, PAUSE};
 use crate::node::Node;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause after a failed scan. It is well within the hour in which nothing expires.
+/// Longest pause after a failed scan. It is well within the hour in which nothing expires.
 const RETRY_DELAY: Duration = Duration::from_mins(1);
 const SCHEDULE: Schedule =
-    Schedule::new("date_check", RETRY_DELAY, RETRY_DELAY).starting_after(POLL_INTERVAL);
+    Schedule::new(JobName::DateCheck, EARLY_RETRY, RETRY_DELAY).starting_after(POLL_INTERVAL);
 
 struct Redating {
     node: Node,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobName, Round, RoundError, Runner, Schedule};
 use mailstore::{BlobId, GroupId, StoreError};
 use replicas::{BackgroundJob, GroupFailures};
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(60);
 const PERIOD_MIN: Duration = Duration::from_secs(3600);
 const PERIOD_MAX: Duration = Duration::from_secs(24 * 3600);
 /// After a longer pause, the other groups could not make up for their turns.
-const SCHEDULE: Schedule = Schedule::new("sweep", POLL_INTERVAL, Duration::from_mins(5));
+const SCHEDULE: Schedule = Schedule::new(JobName::Sweep, EARLY_RETRY, Duration::from_mins(5));
 /// The blob ids that a sweep holds at once even with the smallest memory budget. They take 16 MB.
 const RANGE_BLOBS_MIN: usize = 500_000;
 
@@ -84,8 +84,7 @@ impl Job for Sweeper {
         }
         let is_due = |last: Option<Instant>| last.is_none_or(|last| last.elapsed() >= PERIOD_MIN);
         if is_due(self.departed_removed) {
-            node.remove_departed_groups().await;
-            self.departed_removed = Some(Instant::now());
+            self.remove_departed(&mut failures).await;
         }
         if is_due(self.all_swept) && !node.store.content_store().space().has_room() {
             tracing::info!("the disk is short of space; sweeping all groups");
@@ -107,6 +106,15 @@ impl Job for Sweeper {
 }
 
 impl Sweeper {
+    /// Removes the content of groups that have left. The next round repeats that if it fails.
+    async fn remove_departed(&mut self, failures: &mut GroupFailures) {
+        let removed = self.node.remove_departed_groups().await;
+        self.departed_removed = removed.is_ok().then(Instant::now);
+        if let Err(error) = removed {
+            failures.add_other(RoundError::of("the content of departed groups", error));
+        }
+    }
+
     /// Frees the space of the replicas and slots that have left since the last round.
     async fn sweep_departures(&mut self, failures: &mut GroupFailures) {
         let Some(topology) = self.node.store.replication().known_topology() else {
@@ -115,7 +123,7 @@ impl Sweeper {
         let groups = self.node.store.replication().groups();
         if self.slot_counts.keys().any(|group| !groups.contains(group)) {
             self.slot_counts.retain(|group, _| groups.contains(group));
-            self.node.remove_departed_groups().await;
+            self.remove_departed(failures).await;
         }
         let current = topology.slots.counts();
         // A source keeps its rows until the move is closed.
@@ -162,7 +170,9 @@ impl Node {
     /// Removes content that has been unreferenced for the grace period or whose group has left the node, and fetches
     /// referenced content that is missing, in all groups at once. A group that fails is skipped.
     pub async fn reconcile_content(&self) -> ContentReport {
-        self.remove_departed_groups().await;
+        if let Err(error) = self.remove_departed_groups().await {
+            tracing::warn!(%error, "failed to remove content of departed groups; will retry");
+        }
         let mut report = ContentReport::default();
         for group in self.store.replication().groups() {
             if let Err(error) = self.sweep_group(group, &mut None, &mut report).await {
@@ -173,13 +183,12 @@ impl Node {
         report
     }
 
-    async fn remove_departed_groups(&self) {
-        if let Err(error) = self.store.replication().remove_stray_content().await {
-            tracing::warn!(%error, "failed to remove content of departed groups; will retry");
-        }
+    async fn remove_departed_groups(&self) -> Result<(), StoreError> {
+        let removed = self.store.replication().remove_stray_content().await;
         self.search
             .retain_indexes(&self.store.replication().groups())
             .await;
+        removed
     }
 
     /// Sweeps the blobs after `after`, which advances with each range that is complete.

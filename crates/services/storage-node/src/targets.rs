@@ -12,7 +12,7 @@ use accounts::AccountRouter;
 use async_trait::async_trait;
 use delivery::{AccountQueue, find_queues};
 use futures::future::BoxFuture;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
 use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
 use mailstore::border::AccountMarks;
@@ -21,7 +21,7 @@ use mailstore::target::{Binding, BoundTargets};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, GroupFailures, is_not_here};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::Instant;
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -34,51 +34,49 @@ const LEVEL_PAUSE: Duration = Duration::from_secs(1);
 const BATCH_MAX: usize = 1_024;
 /// Number of targets that the report names.
 const NAMED_MAX: usize = 21;
-/// Each round contains its pause.
-const SCHEDULE: Schedule = Schedule::new("forward_targets", Duration::ZERO, Duration::ZERO);
+const SCHEDULE: Schedule = Schedule::new(JobName::ForwardTargets, EARLY_RETRY, CHECK_PAUSE);
 
 struct TargetCheck {
     node: Node,
     router: AccountRouter,
     found: mpsc::Receiver<AccountQueue>,
+    /// The accounts for the next round: those just found, and those whose check has failed.
+    next: Vec<AccountQueue>,
     unsettled: BTreeSet<AccountQueue>,
+    /// When all unsettled accounts are checked again.
+    due: Instant,
 }
 
 #[async_trait]
 impl Job for TargetCheck {
-    /// Checks new accounts as they are found, and after the pause all that are not settled.
     async fn round(&mut self) -> Round {
-        let due = Instant::now() + CHECK_PAUSE;
-        let mut batch = Vec::new();
-        while Instant::now() < due
-            && timeout_at(due, self.found.recv_many(&mut batch, BATCH_MAX))
-                .await
-                .is_ok_and(|count| count > 0)
-        {
-            // The accounts that fail here are unsettled, so the check below reports them.
-            drop(self.check(std::mem::take(&mut batch)).await);
+        let mut queues: BTreeSet<_> = self.next.drain(..).collect();
+        let is_due = self.due <= Instant::now();
+        if is_due {
+            queues.append(&mut self.unsettled);
         }
-        sleep_until(due).await;
-        let unsettled: Vec<_> = std::mem::take(&mut self.unsettled).into_iter().collect();
-        self.check(unsettled).await.into_round(Duration::ZERO)
-    }
-}
-
-impl TargetCheck {
-    async fn check(&mut self, queues: Vec<AccountQueue>) -> GroupFailures {
         let mut failures = GroupFailures::default();
         for queue in queues {
-            let checked = self.node.check_targets(&self.router, queue).await;
-            if checked == Ok(false) {
-                self.unsettled.remove(&queue);
-            } else {
-                self.unsettled.insert(queue);
-            }
-            if let Err(error) = checked {
-                failures.add(queue.group, format_args!("account {}: {error}", queue.account));
+            match self.node.check_targets(&self.router, queue).await {
+                Ok(true) => drop(self.unsettled.insert(queue)),
+                Ok(false) => drop(self.unsettled.remove(&queue)),
+                Err(error) => {
+                    self.next.push(queue);
+                    failures.add(queue.group, format_args!("account {}: {error}", queue.account));
+                }
             }
         }
-        failures
+        if is_due {
+            self.due = Instant::now() + CHECK_PAUSE;
+        }
+        failures.into_round(self.due.saturating_duration_since(Instant::now()))
+    }
+
+    /// New accounts are checked as they are found.
+    async fn woken(&mut self) {
+        if self.found.recv_many(&mut self.next, BATCH_MAX).await == 0 {
+            std::future::pending().await
+        }
     }
 }
 
@@ -113,7 +111,9 @@ impl Node {
             node: self.clone(),
             router: router.clone(),
             found,
+            next: Vec::new(),
             unsettled: BTreeSet::new(),
+            due: Instant::now() + CHECK_PAUSE,
         };
         runner.spawn(SCHEDULE, job);
         Box::pin(async move {

@@ -1,4 +1,6 @@
 //! Background compaction and scrubbing of the blob store.
+//!
+//! These jobs have no runner and record their own outcomes, because a poisoned store makes them end the process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +9,7 @@ use blobstore::{BlobStore, CompactionStep, Error as BlobError, ScrubStep, Segmen
 use disk::Space;
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
-use jobs::{JobHealth, RoundError};
+use jobs::{JobHealth, JobName, RoundError};
 use log_lines::with_causes;
 use mailstore::time::Timestamp;
 use observability::Metrics;
@@ -16,10 +18,6 @@ use throttle::{DiskJob, DiskPacer};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The names of the jobs. They record their outcomes themselves, because a poisoned store makes them end the process.
-const COMPACTION: &str = "compaction";
-const THOROUGH_COMPACTION: &str = "thorough_compaction";
-const SCRUB: &str = "scrub";
 /// Interval between blob compaction passes.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between checks whether the disk is filling.
@@ -51,34 +49,44 @@ pub fn compact_blobs(
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
                 () = tokio::time::sleep(pause) => {
-                    let step = run_step(&blobs, &pacer, BlobStore::filling_step).await?;
+                    let step = run_step(&blobs, &pacer, BlobStore::filling_step);
+                    let step = health.watch(JobName::ThoroughCompaction, step).await?;
                     pause = match step {
                         Ok(CompactionStep::Copied(bytes)) => pause_after(bytes, bytes_per_second_max),
                         Ok(CompactionStep::Removed(_)) => Duration::ZERO,
                         Ok(CompactionStep::Idle) => FILLING_INTERVAL,
                         Err(_) => COMPACTION_INTERVAL / 2,
                     };
-                    health.record(THOROUGH_COMPACTION, step.map(drop));
+                    health.record(JobName::ThoroughCompaction, step.map(drop));
                     continue;
                 }
                 _ = ticks.tick() => {}
             }
-            let compacted = loop {
-                match run_step(&blobs, &pacer, BlobStore::compaction_step).await? {
-                    Ok(step) if step != CompactionStep::Idle && !stop.is_cancelled() => {}
-                    last => break last,
-                }
-            };
-            let indexed = blobs.clone();
-            let pace = pacer.pace(DiskJob::Compaction);
-            let indexed = tokio::task::spawn_blocking(move || pace.step(|| indexed.index_step())).await;
-            let indexed = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")?;
-            health.record(
-                COMPACTION,
-                compacted.and(indexed.map(drop).map_err(RoundError::from)),
-            );
+            let pass = health
+                .watch(JobName::Compaction, compaction_pass(&blobs, &pacer, &stop))
+                .await?;
+            health.record(JobName::Compaction, pass);
         }
     })
+}
+
+/// Compacts until nothing is left, and indexes one segment. The inner error is one that a later pass may not meet.
+async fn compaction_pass(
+    blobs: &BlobStore,
+    pacer: &DiskPacer,
+    stop: &CancellationToken,
+) -> Result<Result<(), RoundError>, Failure> {
+    let compacted = loop {
+        match run_step(blobs, pacer, BlobStore::compaction_step).await? {
+            Ok(step) if step != CompactionStep::Idle && !stop.is_cancelled() => {}
+            last => break last,
+        }
+    };
+    let indexed = blobs.clone();
+    let pace = pacer.pace(DiskJob::Compaction);
+    let indexed = tokio::task::spawn_blocking(move || pace.step(|| indexed.index_step())).await;
+    let indexed = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")?;
+    Ok(compacted.and(indexed.map(drop).map_err(RoundError::from)))
 }
 
 /// Runs one step. The inner error is one that a later step may not meet.
@@ -217,12 +225,14 @@ pub async fn scrub_blobs(
             return Ok(());
         }
         let step = move || (disk.step(|| scrub.step(SCRUB_STEP_BYTES)), scrub);
-        let step = tokio::task::spawn_blocking(step).await;
+        let step = health
+            .watch(JobName::Scrub, tokio::task::spawn_blocking(step))
+            .await;
         let (step, read_so_far) = step.or_exit(Exit::TemporaryFailure, "blob scrub")?;
         if let Err(error) = &step {
             tracing::warn!(error = with_causes(error), "failed to scrub blobs; will retry");
         }
-        health.record(SCRUB, step.as_ref().map(drop).map_err(RoundError::from));
+        health.record(JobName::Scrub, step.as_ref().map(drop).map_err(RoundError::from));
         let step = step.unwrap_or(ScrubStep {
             bytes: SCRUB_STEP_BYTES,
             ..ScrubStep::default()
@@ -242,7 +252,8 @@ pub async fn scrub_blobs(
         };
         if let Some(state) = state {
             let save = Arc::clone(&progress.save);
-            let saved = tokio::task::spawn_blocking(move || save(&state.encode())).await;
+            let saved = tokio::task::spawn_blocking(move || save(&state.encode()));
+            let saved = health.watch(JobName::Scrub, saved).await;
             saved.or_exit(Exit::TemporaryFailure, "blob scrub")?;
             saved_at = Instant::now();
         }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use throttle::Backoff;
 
+use crate::name::JobName;
+
 /// The pause of a job that runs again only when it is [woken](Job::woken).
 pub const NEVER: Duration = Duration::MAX;
 
@@ -23,6 +25,13 @@ impl RoundError {
     /// Returns the failure of one item of a round, such as a group.
     pub fn of(item: impl fmt::Display, cause: impl fmt::Display) -> Self {
         Self(format!("{item}: {cause}"))
+    }
+
+    pub(crate) fn hung(idle: Duration) -> Self {
+        Self(format!(
+            "its round hangs, and has made no progress for {} minutes",
+            idle.as_secs() / 60
+        ))
     }
 }
 
@@ -64,17 +73,17 @@ where
 /// A job's name, its start and its retries.
 #[derive(Clone, Copy, Debug)]
 pub struct Schedule {
-    pub(crate) name: &'static str,
+    pub(crate) name: JobName,
     pub(crate) delay: Duration,
     pub(crate) backoff: Backoff,
     pub(crate) resets_backoff: bool,
 }
 
 impl Schedule {
-    /// Returns the schedule of a job that starts at once. The name appears in the log, the doctor and the metric. The pause after a
-    /// failure doubles from `retry_min` to `retry_max`, and a success resets it.
+    /// Returns the schedule of a job that starts at once. The pause after a failure doubles from `retry_min` to `retry_max`, and a success
+    /// resets it.
     #[must_use]
-    pub const fn new(name: &'static str, retry_min: Duration, retry_max: Duration) -> Self {
+    pub const fn new(name: JobName, retry_min: Duration, retry_max: Duration) -> Self {
         Self {
             name,
             delay: Duration::ZERO,

@@ -65,7 +65,7 @@ impl JobHealth {
                 } else {
                     drop(timeout(pause, job.woken()).await);
                 }
-                let round = job.round().await;
+                let round = health.watch(schedule.name, job.round()).await;
                 if let Ok(next) = round {
                     pause = next;
                     if schedule.resets_backoff {

@@ -426,7 +426,8 @@ pub const METRICS: &[Metric] = &[
     in_seconds(gauge(
         "facteur_job_failing",
         &[JOB],
-        "Time from the first to the last of a background job's failures in a row; 0 after a success.",
+        "Time since the first of a background job's failures in a row, or since the last progress of a round that hangs; \
+         0 while the job works.",
     )),
     in_bytes(gauge(
         "facteur_disk_replicas",

@@ -24,6 +24,8 @@ pub mod privacy;
 mod start;
 mod traces;
 
+use jobs::JobName;
+
 pub use self::http::{router, serve};
 pub use error::{Error, ErrorKind};
 pub use health::{GroupHealth, Health, State};

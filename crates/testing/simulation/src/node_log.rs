@@ -11,12 +11,14 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::history::{Check, History};
 
-/// Records the events of the `replicas` crate and of saving to the backup. No simulated fault loses a blob, so a report of that is a violation.
+/// Records the events of the `replicas` crate, of saving to the backup and about failing jobs. No simulated fault loses a blob, so a
+/// report of that is a violation.
 pub struct NodeLog(pub Arc<Mutex<History>>);
 
 impl Subscriber for NodeLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        let is_recorded = metadata.target().starts_with("replicas") || metadata.target() == "backup::save";
+        let target = metadata.target();
+        let is_recorded = target.starts_with("replicas") || matches!(target, "backup::save" | "jobs::health");
         metadata.is_event() && *metadata.level() <= Level::INFO && is_recorded
     }
 

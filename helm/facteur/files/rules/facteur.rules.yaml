@@ -929,7 +929,7 @@ groups:
         annotations:
           summary: "The background job {{ $labels.name }} keeps failing on {{ $labels.instance }}"
           description: >-
-            On {{ $labels.instance }} {{ $labels.pod }}, every attempt of {{ $labels.name }} has failed for
+            On {{ $labels.instance }} {{ $labels.pod }}, {{ $labels.name }} has been failing or hanging for
             {{ $value | humanizeDuration }}, so its work is delayed. `facteur doctor` shows the last error.
           runbook_url: docs/runbooks/BackgroundJobFailing.md
       # Anonymous memory only: the page cache fills any limit, and the kernel reclaims it.

@@ -372,6 +372,7 @@ pub const TABLE: &[Row] = &[
             "audit",
             "bulkhead",
             "http-client",
+            "jobs",
             "log-lines",
             "tls",
             "trace-context",
@@ -398,7 +399,7 @@ pub const TABLE: &[Row] = &[
     row(
         5,
         "diagnosis",
-        &["cluster-state", "host", "rpc", "mailstore", "topology"],
+        &["cluster-state", "host", "jobs", "rpc", "mailstore", "topology"],
     ),
     row(
         6,

@@ -1,36 +1,22 @@
-//! Background jobs that keep failing.
+//! Background jobs that keep failing, or hang.
+
+use jobs::JobName;
 
 use crate::fix::Process;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 use crate::wording::span;
 
-/// The jobs that need no other node.
-const LOCAL_JOBS: [&str; 8] = [
-    "replica_setup",
-    "indexing",
-    "compaction",
-    "thorough_compaction",
-    "scrub",
-    "index_space",
-    "offload_cache_trim",
-    "offload_cache_ageing",
-];
-/// The jobs that may need a particular node, and not just a leader of each group.
-const NODE_JOBS: [&str; 12] = [
-    "replica_changes",
-    "leaders",
-    "slot_moves",
-    "splits",
-    "group_bootstrap",
-    "voter_backfill",
-    "learner_backfill",
-    "index_completion",
-    "backup_comparison",
-    "catch_up",
-    "takeover_restores",
-    "takeover_checks",
-];
+/// What a job depends on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Needs {
+    /// No other node.
+    OwnDisk,
+    /// A leader of each group.
+    Leaders,
+    /// Perhaps a particular node, and not just a leader of each group.
+    Nodes,
+}
 
 /// Returns the failing jobs that none of the `found` problems explains. One that is left out appears once its cause is gone.
 pub(super) fn problems(cluster: &Diagnosis, found: &[Problem]) -> Vec<Problem> {
@@ -38,11 +24,11 @@ pub(super) fn problems(cluster: &Diagnosis, found: &[Problem]) -> Vec<Problem> {
     let lacks_leader = !super::nodes::leaderless_groups(cluster).is_empty();
     let lacks_node = !super::nodes::absent(cluster).is_empty();
     let is_explained = |job: &str| {
-        (lacks_leader && !LOCAL_JOBS.contains(&job))
-            || (lacks_node && NODE_JOBS.contains(&job))
-            || (has_found(Check::Backups) && (job.starts_with("backup_") || job == "catch_up"))
-            || (has_found(Check::Offload) && job.starts_with("offload_"))
-            || (has_found(Check::Site) && job.starts_with("takeover_"))
+        // Only a node of a newer version reports an unknown job.
+        let (needs, check) = JobName::parse(job).map_or((Needs::Leaders, None), explanations);
+        (lacks_leader && needs != Needs::OwnDisk)
+            || (lacks_node && needs == Needs::Nodes)
+            || check.is_some_and(has_found)
     };
     let mut problems = Vec::new();
     for process in cluster.running() {
@@ -54,7 +40,7 @@ pub(super) fn problems(cluster: &Diagnosis, found: &[Problem]) -> Vec<Problem> {
                 span(job.failing_for)
             );
             let fix = Process::from(process).show_log(
-                "Remove the cause, which the error names. The job retries by itself, and this clears with its next success.",
+                "Remove the cause, which the error names. The job retries by itself, and this clears with its next success. A round that hangs may need a restart of the node.",
                 &job.name,
             );
             problems
@@ -62,4 +48,52 @@ pub(super) fn problems(cluster: &Diagnosis, found: &[Problem]) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// Returns what a job needs, and the check that reports the usual causes of its failure.
+fn explanations(job: JobName) -> (Needs, Option<Check>) {
+    match job {
+        JobName::AccountScan
+        | JobName::Announcement
+        | JobName::BodyCheck
+        | JobName::DateCheck
+        | JobName::DomainIndex
+        | JobName::DomainLeftovers
+        | JobName::DomainLists
+        | JobName::DomainPolicies
+        | JobName::Expiry
+        | JobName::ForwardTargets
+        | JobName::GroupSizes
+        | JobName::Sweep => (Needs::Leaders, None),
+        JobName::BackupLog | JobName::BackupLogHeads | JobName::BackupRuns => {
+            (Needs::Leaders, Some(Check::Backups))
+        }
+        JobName::OffloadClaim
+        | JobName::OffloadDamage
+        | JobName::OffloadRepairs
+        | JobName::OffloadRoom
+        | JobName::OffloadRuns => (Needs::Leaders, Some(Check::Offload)),
+        JobName::TakeoverDuplicates => (Needs::Leaders, Some(Check::Site)),
+        JobName::GroupBootstrap
+        | JobName::IndexCompletion
+        | JobName::Leaders
+        | JobName::LearnerBackfill
+        | JobName::ReplicaChanges
+        | JobName::ReplicaErasure
+        | JobName::SlotMoves
+        | JobName::Splits
+        | JobName::VoterBackfill => (Needs::Nodes, None),
+        JobName::BackupComparison | JobName::CatchUp => (Needs::Nodes, Some(Check::Backups)),
+        JobName::TakeoverChecks | JobName::TakeoverRestores => (Needs::Nodes, Some(Check::Site)),
+        JobName::Compaction
+        | JobName::IndexSpace
+        | JobName::Indexing
+        | JobName::KeyRotation
+        | JobName::QueueScan
+        | JobName::RecoveryPoints
+        | JobName::ReplicaSetup
+        | JobName::Scrub
+        | JobName::ThoroughCompaction => (Needs::OwnDisk, None),
+        JobName::OffloadCacheAgeing | JobName::OffloadCacheTrim => (Needs::OwnDisk, Some(Check::Offload)),
+    }
 }

@@ -61,3 +61,9 @@ fn absent_node_explains_only_the_jobs_that_may_need_it() {
     });
     assert_eq!(named_jobs(&diagnosis), ["expiry", "scrub"]);
 }
+
+#[test]
+fn job_of_a_newer_version_is_reported() {
+    let diagnosis = after(|_, processes| processes[0].failing_jobs = failing(&["unheard_of"]));
+    assert_eq!(named_jobs(&diagnosis), ["unheard_of"]);
+}

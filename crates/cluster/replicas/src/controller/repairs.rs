@@ -183,7 +183,7 @@ impl Repairs {
                 Ok(Progress::Continues) => {}
                 Ok(Progress::Waits(reason)) => self.begun_waits.set(id, reason),
                 Err(error) => match awaited_replica(&error) {
-                    Some(reason) => self.begun_waits.set(id, reason),
+                    Some(reason) => self.begun_waits.set(id, &reason.to_string()),
                     None => {
                         self.begun_waits.set(id, &error.to_string());
                         failures.add(id, error);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::ids::ReplicaId;
 use mailstore::slots::MoveId;
 use mailstore::{Rejection, StoreError};
@@ -25,7 +25,7 @@ pub(super) fn spawn_mover(runner: &mut Runner, replicas: &Replicas, interval: Du
         interval,
     };
     // The source of a failed move may be frozen, so the pause does not grow.
-    runner.spawn(Schedule::new("slot_moves", PAUSE, PAUSE), job);
+    runner.spawn(Schedule::new(JobName::SlotMoves, PAUSE, PAUSE), job);
 }
 
 struct SlotMoves {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use consensus::{Group, LogPosition, MailMachine, ReplicaId};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
-use jobs::{Runner, Schedule};
+use jobs::{JobName, Runner, Schedule};
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -269,7 +269,7 @@ impl Replicas {
     pub fn fill_learners(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let mut runner = Runner::new(&self.inner.jobs);
-            self.spawn_for_each_replica(&mut runner, "learner_backfill", Self::fill_learner);
+            self.spawn_for_each_replica(&mut runner, JobName::LearnerBackfill, Self::fill_learner);
             tokio::join!(
                 runner.run(stop.clone()),
                 stop.run_until_cancelled(self.keep_standbys())
@@ -282,8 +282,8 @@ impl Replicas {
     pub fn fill_voters(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let mut runner = Runner::new(&self.inner.jobs);
-            self.spawn_for_each_replica(&mut runner, "body_check", Self::count_for_voter);
-            self.spawn_for_each_replica(&mut runner, "voter_backfill", Self::fetch_for_voter);
+            self.spawn_for_each_replica(&mut runner, JobName::BodyCheck, Self::count_for_voter);
+            self.spawn_for_each_replica(&mut runner, JobName::VoterBackfill, Self::fetch_for_voter);
             tokio::join!(
                 runner.run(stop.clone()),
                 stop.run_until_cancelled(self.keep_positions_saved())
@@ -326,7 +326,7 @@ impl Replicas {
     fn spawn_for_each_replica<F>(
         &self,
         runner: &mut Runner,
-        name: &'static str,
+        name: JobName,
         work: fn(Self, Arc<Group<MailMachine>>) -> F,
     ) where
         F: Future<Output = Result<(), StoreError>> + Send + 'static,

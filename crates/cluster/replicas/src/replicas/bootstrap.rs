@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::GroupId;
 use tokio::time::Instant;
 
@@ -19,7 +19,7 @@ use crate::rounds::GroupFailures;
 const TURN: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SCHEDULE: Schedule =
-    Schedule::new("group_bootstrap", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
+    Schedule::new(JobName::GroupBootstrap, POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
 
 struct Bootstrap {
     replicas: Replicas,

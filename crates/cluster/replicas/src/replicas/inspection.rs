@@ -6,12 +6,11 @@ use std::sync::Arc;
 use consensus::{NodeId, ReplicaId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use mailstore::{GroupId, StoreError};
+use mailstore::{GroupId, Outage, StoreError};
 use rpc::{GroupControl, GroupView};
 
 use super::Replicas;
 use super::report::within;
-use crate::rounds::{NEW_VOTER_BEHIND, QUORUM_BEHIND};
 
 /// Replicas of one group, and their nodes.
 pub(crate) type Members = BTreeMap<ReplicaId, NodeId>;
@@ -70,7 +69,7 @@ impl Replicas {
                 return Ok(());
             }
         }
-        Err(StoreError::unavailable(QUORUM_BEHIND))
+        Err(StoreError::from(Outage::QuorumBehind))
     }
 
     /// Fails if a replica lacks entries up to `upto`, or blobs that they reference.
@@ -89,7 +88,7 @@ impl Replicas {
             .await
             .map_err(|error| match error {
                 // The node has not created its replica yet, and reports itself if it cannot.
-                StoreError::NotLeader { .. } => StoreError::unavailable(NEW_VOTER_BEHIND),
+                StoreError::NotLeader { .. } => StoreError::from(Outage::NewVoterBehind),
                 error => error,
             })?;
         if progress.replica == replica.0 && progress.is_complete(upto) {
@@ -102,6 +101,6 @@ impl Replicas {
             ?progress,
             "replica has not caught up; a change of its group may have to wait"
         );
-        Err(StoreError::unavailable(NEW_VOTER_BEHIND))
+        Err(StoreError::from(Outage::NewVoterBehind))
     }
 }

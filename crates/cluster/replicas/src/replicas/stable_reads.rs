@@ -7,16 +7,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use consensus::{Group, MailMachine, StableRows, account_of};
-use mailstore::{AccountId, BlobId, StoreError};
+use mailstore::{AccountId, BlobId, Outage, StoreError};
 
 use super::Replicas;
-use crate::rounds::REPLICA_BEHIND;
 
 /// Attempts at a read that overlaps a change of snapshot.
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn catching_up() -> StoreError {
-    StoreError::unavailable(REPLICA_BEHIND)
+    StoreError::from(Outage::ReplicaBehind)
 }
 
 impl Replicas {

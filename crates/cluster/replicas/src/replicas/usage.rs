@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use consensus::account_of;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::{GroupId, Slot, StoreError};
 use mailstore_engine::read;
 use rpc::{LayoutReport, SlotUsage, UsageReport};
@@ -94,7 +94,7 @@ impl Measurement {
 }
 
 const SCHEDULE: Schedule =
-    Schedule::new("group_sizes", POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
+    Schedule::new(JobName::GroupSizes, POLL_INTERVAL, POLL_INTERVAL).starting_after(POLL_INTERVAL);
 
 struct Measuring {
     replicas: Replicas,

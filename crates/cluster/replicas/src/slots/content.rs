@@ -8,7 +8,7 @@ use std::time::Duration;
 use consensus::{Follower, Group, MailMachine, ReplicaId, mail_subject};
 use futures::{StreamExt, stream};
 use mailstore::command::Subject;
-use mailstore::{AccountId, BlobId, StoreError};
+use mailstore::{AccountId, BlobId, Outage, StoreError};
 use mailstore_engine::read;
 use rpc::{ContentProgress, FetchPurpose, SlotMove};
 use tokio::time::Instant;
@@ -75,7 +75,7 @@ impl Replicas {
             let settled = group.stable_rows().await;
             settled.map_err(|error| self.store_error(&error))
         };
-        let unsettled = StoreError::unavailable("the replica is catching up");
+        let unsettled = StoreError::from(Outage::ReplicaBehind);
         let before = settled().await?.ok_or_else(|| unsettled.clone())?;
         let found = self.subjects_in(group, slots.slots.clone(), |_| Ok(())).await?;
         let mut seen = Vec::new();

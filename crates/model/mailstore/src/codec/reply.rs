@@ -361,11 +361,14 @@ fn cause(text: &str) -> Cow<'static, str> {
 
 /// Released versions send and recognise these errors as texts, which therefore never change.
 const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
-const NAMED_OUTAGES: [Outage; 4] = [
+const NAMED_OUTAGES: [Outage; 7] = [
     Outage::Unreachable,
     Outage::AccountMoving,
     Outage::NoBackups,
     Outage::NoSuchCluster,
+    Outage::ReplicaBehind,
+    Outage::NewVoterBehind,
+    Outage::QuorumBehind,
 ];
 const NAMED_LIMITS: [ReachedLimit; 7] = [
     ReachedLimit::SharedAddress,

@@ -489,7 +489,19 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
     use crate::ReachedLimit::{OtherOwner, ScriptBudget, SourceTimeout, UploadBudget};
     let limit = |text: &str| Kind::Limit(text.to_owned());
     let outage = |text: &str| Kind::Unavailable(text.to_owned());
-    let cases: [(StoreError, Kind); 9] = [
+    let cases: [(StoreError, Kind); 12] = [
+        (
+            crate::Outage::ReplicaBehind.into(),
+            outage("the replica is catching up"),
+        ),
+        (
+            crate::Outage::NewVoterBehind.into(),
+            outage("the new voter has not caught up yet"),
+        ),
+        (
+            crate::Outage::QuorumBehind.into(),
+            outage("no quorum of the voters has caught up yet"),
+        ),
         (
             crate::Outage::Unreachable.into(),
             outage("the storage node cannot be reached"),

@@ -231,7 +231,7 @@ fn failing_jobs(node: &Node) -> Vec<FailingJob> {
     let failing = statuses.filter(|status| status.failing_for >= jobs::FAILING_AFTER);
     let reports = failing.filter_map(|status| {
         Some(FailingJob {
-            name: status.name.to_owned(),
+            name: status.name.as_str().to_owned(),
             failing_for: status.failing_for,
             error: status.error?.to_string(),
         })

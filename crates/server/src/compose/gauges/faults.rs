@@ -139,7 +139,10 @@ fn observe_jobs(meter: &Meter, jobs: JobHealth) {
         .u64_observable_gauge("facteur_job_failing")
         .with_callback(move |observer| {
             for job in jobs.statuses() {
-                observer.observe(job.failing_for.as_secs(), &[KeyValue::new("name", job.name)]);
+                observer.observe(
+                    job.failing_for.as_secs(),
+                    &[KeyValue::new("name", job.name.as_str())],
+                );
             }
         })
         .build();

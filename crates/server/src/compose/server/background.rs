@@ -116,6 +116,7 @@ impl Server {
                 blobs: blobs.clone(),
                 reserves: content.reserves().clone(),
                 pace: content.pacer().pace(throttle::DiskJob::Compaction),
+                health: node.jobs().clone(),
             };
             tasks.spawn(rotation.run(self.started.clone(), stop.clone()));
         }

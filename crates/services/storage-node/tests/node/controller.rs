@@ -291,7 +291,9 @@ fn replica_changes(cluster: &Cluster) -> (u64, Option<String>) {
     let mut running = cluster.running().map(|(_, running)| &running.replicas);
     let controller = running.find(|replicas| replicas.leads_topology());
     let mut jobs = controller.expect("a controller").jobs().statuses().into_iter();
-    let job = jobs.find(|job| job.name == "replica_changes").expect("the job");
+    let job = jobs
+        .find(|job| job.name == jobs::JobName::ReplicaChanges)
+        .expect("the job");
     (
         job.failing_for.as_secs(),
         job.error.map(|error| error.to_string()),

@@ -25,6 +25,7 @@ mod ended_sessions;
 mod expiry;
 mod external_credentials;
 mod failed_actions;
+mod failing_jobs;
 mod filtering;
 mod forwards;
 mod help_desk;

@@ -11,6 +11,7 @@ use disk::Reserves;
 use encryption::DataKeyNumber;
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
+use jobs::{JobHealth, JobName, RoundError};
 use log_lines::with_causes;
 use settings::Settings;
 use throttle::DiskPace;
@@ -42,6 +43,18 @@ pub struct KeyRotation {
     pub reserves: Reserves,
     /// Makes it yield the disks to users.
     pub pace: DiskPace,
+    /// Receives the outcomes of its rounds. It has no runner, because a disk error makes it end the process.
+    pub health: JobHealth,
+}
+
+/// What the earlier rounds have completed.
+#[derive(Default)]
+struct Completed {
+    /// The data keys with which all blobs, and all files, have been rewritten.
+    bodies: Option<DataKeyNumber>,
+    all: Option<DataKeyNumber>,
+    /// Whether the pending request has got its key, so that a marker which cannot be removed yields no further one.
+    has_new_key: bool,
 }
 
 impl KeyRotation {
@@ -76,57 +89,78 @@ impl KeyRotation {
     async fn keep_current(&self) -> Result<(), Failure> {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // The data keys with which all blobs, and all files, have been rewritten.
-        let mut bodies = None;
-        let mut all = None;
+        let mut completed = Completed::default();
         loop {
             ticks.tick().await;
-            let newest = self.blocking(|this| this.refresh_keys()).await?;
-            if all == Some(newest) {
-                continue;
+            let mut has_new_key = completed.has_new_key;
+            let refresh = self.blocking(move |this| (this.refresh_keys(&mut has_new_key), has_new_key));
+            let refreshed;
+            (refreshed, completed.has_new_key) = self.health.watch(JobName::KeyRotation, refresh).await?;
+            if let Err(error) = &refreshed {
+                tracing::warn!(%error, "failed to rotate the keys; will retry");
             }
-            let outdated = self.outdated(newest).await?;
-            if outdated.is_empty() {
-                tracing::info!(key = newest.0, "all files are encrypted with the newest data key");
-                all = Some(newest);
-                continue;
+            if self
+                .health
+                .watch(JobName::KeyRotation, self.reencrypt(&mut completed))
+                .await?
+            {
+                self.health.record(JobName::KeyRotation, refreshed);
+            } else {
+                tracing::warn!("disk is nearly full; postponing re-encryption");
+                let error = RoundError::of("re-encryption is postponed", "the disk is nearly full");
+                self.health
+                    .record(JobName::KeyRotation, refreshed.and(Err(error)));
+                tokio::time::sleep(FULL_DISK_PAUSE).await;
             }
-            self.renew(outdated, newest, &mut bodies).await?;
         }
     }
 
-    /// Reloads the master keys and adds a data key if one is requested. Returns the newest data key.
-    fn refresh_keys(&self) -> DataKeyNumber {
+    /// Reloads the master keys and adds a data key if one is requested. The request stays until its key is durable.
+    fn refresh_keys(&self, has_new_key: &mut bool) -> Result<(), RoundError> {
         let keys = &self.encryption.keys;
-        let is_requested = is_requested(&self.data).unwrap_or(false);
-        match masters(&self.settings) {
-            Ok(Some(masters)) => {
-                match keys.rewrap(&masters) {
-                    Ok(false) => {}
-                    Ok(true) => {
-                        tracing::info!(master = %masters.first(), "rewrapped the data keys with a new master key");
-                    }
-                    Err(error) => {
-                        tracing::warn!(error = with_causes(&error), "failed to write the data keys")
-                    }
-                }
-                // Remove the marker first, so that each request yields one key.
-                if is_requested && fs::remove_file(self.data.join(REQUEST_FILE)).is_ok() {
-                    match keys.add(&masters) {
-                        Ok(key) => tracing::info!(key = key.0, "rotated the data key"),
-                        Err(error) => {
-                            tracing::error!(error = with_causes(&error), "failed to rotate the data key")
-                        }
-                    }
-                }
-            }
+        let is_requested = is_requested(&self.data).map_err(|error| RoundError::of(REQUEST_FILE, error))?;
+        *has_new_key &= is_requested;
+        let masters = match masters(&self.settings) {
+            Ok(Some(masters)) => masters,
             // An operator may provide the keys file only during startup.
-            Ok(None) | Err(_) if !is_requested => {}
+            Ok(None) | Err(_) if !is_requested => return Ok(()),
             Ok(None) | Err(_) => {
-                tracing::warn!("failed to read `encryption.keys_file`; postponing data key rotation")
+                return Err(RoundError::of(
+                    "the new data key is postponed",
+                    "`encryption.keys_file` cannot be read",
+                ));
             }
+        };
+        let not_written = |error| RoundError::of("failed to write the data keys", with_causes(&error));
+        if keys.rewrap(&masters).map_err(not_written)? {
+            tracing::info!(master = %masters.first(), "rewrapped the data keys with a new master key");
         }
-        keys.newest()
+        if !is_requested {
+            return Ok(());
+        }
+        if !*has_new_key {
+            let key = keys.add(&masters).map_err(not_written)?;
+            tracing::info!(key = key.0, "rotated the data key");
+            *has_new_key = true;
+        }
+        fs::remove_file(self.data.join(REQUEST_FILE)).map_err(|error| RoundError::of(REQUEST_FILE, error))?;
+        *has_new_key = false;
+        Ok(())
+    }
+
+    /// Rewrites the files that have an older data key. Returns `false` if the disk lacks the space.
+    async fn reencrypt(&self, completed: &mut Completed) -> Result<bool, Failure> {
+        let newest = self.encryption.keys.newest();
+        if completed.all == Some(newest) {
+            return Ok(true);
+        }
+        let outdated = self.outdated(newest).await?;
+        if outdated.is_empty() {
+            tracing::info!(key = newest.0, "all files are encrypted with the newest data key");
+            completed.all = Some(newest);
+            return Ok(true);
+        }
+        self.renew(outdated, newest, &mut completed.bodies).await
     }
 
     /// Reads the headers of the files in these parts.
@@ -152,17 +186,18 @@ impl KeyRotation {
         Ok(files)
     }
 
-    /// Re-encrypts files. Blob segments are compacted first, so that only live blobs are rewritten.
+    /// Re-encrypts files, and returns `false` if the disk lacks the space. Blob segments are compacted first, so that only live blobs
+    /// are rewritten.
     async fn renew(
         &self,
         outdated: Vec<StoredFile>,
         newest: DataKeyNumber,
         bodies: &mut Option<DataKeyNumber>,
-    ) -> Result<(), Failure> {
+    ) -> Result<bool, Failure> {
         let has_bodies = outdated.iter().any(|file| file.part() == BODIES);
         for file in outdated.into_iter().filter(|file| file.part() != BODIES) {
             if !self.renew_file(file).await? {
-                return Ok(());
+                return Ok(false);
             }
         }
         if has_bodies && *bodies != Some(newest) {
@@ -172,10 +207,10 @@ impl KeyRotation {
         // Whatever compaction left, such as a segment with a damaged blob.
         for file in self.outdated(newest).await? {
             if !self.renew_file(file).await? {
-                return Ok(());
+                return Ok(false);
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     async fn replace_bodies(&self) -> Result<(), Failure> {
@@ -211,11 +246,7 @@ impl KeyRotation {
                 self.record_progress(bytes).await;
                 Ok(true)
             }
-            Ok(false) | Err(disk::Error::NoSpace { .. }) => {
-                tracing::warn!("disk is nearly full; postponing re-encryption");
-                tokio::time::sleep(FULL_DISK_PAUSE).await;
-                Ok(false)
-            }
+            Ok(false) | Err(disk::Error::NoSpace { .. }) => Ok(false),
             Err(error) => Err(error).or_exit(Exit::Io, "encryption"),
         }
     }
@@ -258,4 +289,72 @@ fn compaction_failed(error: BlobError) -> Result<(), Failure> {
         "failed to compact blob segments; re-encrypting unreferenced blobs too"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use blobstore::{BlobStoreOptions, Engine};
+    use disk::{Disk, RealDisk};
+    use encryption::MasterKeys;
+    use sim_disk::SimDisk;
+    use throttle::DiskPacer;
+
+    use super::*;
+    use crate::at_rest::{KEYS_FILE, Opener, SETTING};
+    use crate::disk_path;
+
+    #[tokio::test(start_paused = true)]
+    async fn failing_rotation_is_reported_and_yields_one_key_after_the_repair() {
+        for broken in ["master", KEYS_FILE] {
+            let directory = tempfile::tempdir().expect("a directory");
+            let data = directory.path().to_owned();
+            fs::write(data.join("master"), MasterKeys::generate_line()).expect("written");
+            let settings = testkit::settings_of(&[(SETTING, data.join("master").display().to_string())]);
+            let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&data).expect("opened"));
+            let encryption = Encryption::open(&data, &disk, &settings, Opener::Server).expect("opened");
+            let blobs = Engine::open(
+                Arc::new(SimDisk::new(1)),
+                disk_path("blobs"),
+                BlobStoreOptions::default(),
+            );
+            let rotation = KeyRotation {
+                encryption: encryption.expect("encrypted"),
+                settings: Arc::new(settings),
+                data: data.clone(),
+                blobs: BlobStore::inline(blobs.expect("opened").0),
+                reserves: Reserves::new(0),
+                pace: DiskPacer::default().pace(None),
+                health: JobHealth::default(),
+            };
+            let mut running = rotation
+                .clone()
+                .run(CancellationToken::new(), CancellationToken::new());
+            let mut state_after = async |time| {
+                assert!(tokio::time::timeout(time, &mut running).await.is_err());
+                let status = rotation.health.statuses().pop().expect("the job");
+                (
+                    status.failing_for >= jobs::FAILING_AFTER,
+                    is_requested(&data).expect("read"),
+                    rotation.encryption.keys.newest().0,
+                )
+            };
+            // Not even root can read or replace a file that is a directory.
+            fs::rename(data.join(broken), data.join("aside")).expect("moved");
+            fs::create_dir(data.join(broken)).expect("made");
+            fs::write(data.join(REQUEST_FILE), "").expect("written");
+            assert_eq!(
+                state_after(Duration::from_secs(65)).await,
+                (true, true, 1),
+                "{broken}"
+            );
+
+            fs::remove_dir(data.join(broken)).expect("removed");
+            fs::rename(data.join("aside"), data.join(broken)).expect("moved");
+            assert_eq!(
+                state_after(3 * POLL_INTERVAL).await,
+                (false, false, 2),
+                "{broken}"
+            );
+        }
+    }
 }

@@ -1,6 +1,8 @@
 //! Metric labels and their allowed values.
 
 use super::{Label, Values};
+// Through the root, because xtask includes both this file and that of the names as source.
+use crate::JobName;
 
 pub(super) const COMMAND: Label = Label {
     name: "command",
@@ -393,6 +395,7 @@ pub(super) const DISK_JOB: Label = Label {
         "backup",
         "compaction",
         "indexing",
+        "leader_scan",
         "move",
         "offload",
         "refill",
@@ -439,45 +442,5 @@ pub(super) const CERTIFICATE: Label = Label {
 /// The periodic jobs of a storage node. Prometheus has its own label `job`.
 pub(super) const JOB: Label = Label {
     name: "name",
-    values: Values::Listed(&[
-        "account_scan",
-        "backup_comparison",
-        "backup_log",
-        "backup_log_heads",
-        "backup_runs",
-        "body_check",
-        "catch_up",
-        "compaction",
-        "date_check",
-        "domain_leftovers",
-        "domain_lists",
-        "domain_policies",
-        "expiry",
-        "forward_targets",
-        "group_bootstrap",
-        "group_sizes",
-        "index_completion",
-        "index_space",
-        "indexing",
-        "leaders",
-        "learner_backfill",
-        "offload_cache_ageing",
-        "offload_cache_trim",
-        "offload_claim",
-        "offload_damage",
-        "offload_repairs",
-        "offload_room",
-        "offload_runs",
-        "replica_changes",
-        "replica_setup",
-        "scrub",
-        "slot_moves",
-        "splits",
-        "sweep",
-        "takeover_checks",
-        "takeover_duplicates",
-        "takeover_restores",
-        "thorough_compaction",
-        "voter_backfill",
-    ]),
+    values: Values::Listed(JobName::NAMES),
 };

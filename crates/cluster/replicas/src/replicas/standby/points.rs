@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use consensus::{NodeId, ReplicaId};
 use disk::Disk;
+use jobs::JobName;
 use mailstore::GroupId;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
@@ -161,19 +162,18 @@ impl Replicas {
                 saved.points.retain(|replica, _| members.contains(replica));
                 saved.clone()
             };
+            let mut outcome = Ok(());
             if current != written {
                 let disk = Arc::clone(&self.inner.disk);
                 let encoded = current.encode_to_vec();
-                match self
-                    .inner
-                    .blocking
-                    .run(move || FILE.write(&*disk, &encoded))
-                    .await
-                {
+                let write = self.inner.blocking.run(move || FILE.write(&*disk, &encoded));
+                match self.inner.jobs.watch(JobName::RecoveryPoints, write).await {
                     Ok(Ok(())) => written = current,
-                    failed => tracing::debug!(?failed, "failed to save the recovery points; retrying"),
+                    Ok(Err(error)) => outcome = Err(error.into()),
+                    Err(error) => outcome = Err(error.into()),
                 }
             }
+            self.inner.jobs.record(JobName::RecoveryPoints, outcome);
         }
     }
 }

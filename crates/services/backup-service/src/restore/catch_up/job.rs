@@ -11,9 +11,10 @@ use async_trait::async_trait;
 use backup::{ReportName, Repository};
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
-use jobs::{Job, Round, Runner, Schedule};
+use jobs::{Job, JobName, Round, Runner, Schedule};
 use mailstore::ports::backup::RestoreProgress;
 use mailstore::{StoreError, Takeover};
+use replicas::Replication;
 use tokio::time::{Instant, sleep};
 use topology::{BackupStep, CatchUpJob, CatchUpStep};
 
@@ -25,7 +26,7 @@ use crate::service::{BackupService, ProgressSender, STEPS_WAITING, send_progress
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Each pass reads all changed accounts from the backup, and most lasting failures need an operator.
-const SCHEDULE: Schedule = Schedule::new("catch_up", Duration::from_secs(10), Duration::from_hours(1))
+const SCHEDULE: Schedule = Schedule::new(JobName::CatchUp, Duration::from_secs(10), Duration::from_hours(1))
     .starting_after(POLL_INTERVAL)
     .keeping_backoff();
 /// How long a command waits for its pass to begin.
@@ -139,6 +140,11 @@ impl BackupService {
         let (mut sender, steps) = mpsc::channel(STEPS_WAITING);
         let merging = Restorer::for_catch_up(self.clone(), repository.clone(), false, sender.clone())
             .run_pass(Some(&journal));
+        // The timers of the journal and of the check for leadership keep running if the merge hangs.
+        let merging = agent
+            .replicas
+            .jobs()
+            .count_steps(JobName::CatchUp, Box::pin(merging));
         let merged = async move {
             match merging.await {
                 Ok(()) => Ok(()),
