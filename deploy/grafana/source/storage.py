@@ -98,15 +98,21 @@ SAFETY = Row(
             "Missing message bodies",
             "Bodies that each node has yet to fetch, for new replicas and for voters that were down or slow.",
             (each("facteur_blobs_missing"),),
-            width=12,
         ),
         Panel(
             "Corrupt message bodies",
             "Found by the scrub since the process started. They are repaired from other replicas.",
             (each("facteur_blobs_damaged_total"),),
             limits=(1, 2),
-            width=12,
             runbooks=("ScrubCorruption",),
+        ),
+        Panel(
+            "Left to scrub",
+            "Message bodies that each node's scrub has yet to verify. The line falls during a pass, and is 0 between "
+            "passes.",
+            (each("facteur_scrub_remaining_bytes"),),
+            unit=Unit.BYTES,
+            empty="scrubbing is disabled",
         ),
     ),
 )
@@ -127,6 +133,15 @@ PLACEMENT = Row(
             ),
             unit=Unit.SHARE,
             limits=(0.85, 0.9),
+            width=12,
+        ),
+        Panel(
+            "Garbage",
+            "Disk space that sweeps and compaction can free: that of deleted mail, and of mail that has moved to other "
+            "nodes.",
+            (each("facteur_disk_garbage_bytes"),),
+            unit=Unit.BYTES,
+            width=12,
         ),
         Panel(
             "Moves and splits",
@@ -137,12 +152,14 @@ PLACEMENT = Row(
                 Query("max(facteur_splits{$cluster})", "splits"),
                 Query("max(facteur_layout_paused{$cluster})", "paused"),
             ),
+            width=12,
         ),
         Panel(
             "Time since a split advanced",
             "The longest among the splits in progress. Each batch resets it. SplitStalled fires above six hours.",
             (Query("max(facteur_split_stall_seconds{$cluster})", "slowest split"),),
             unit=Unit.SECONDS,
+            width=12,
             runbooks=("SplitStalled",),
         ),
     ),
@@ -469,6 +486,11 @@ BACKUPS = Row(
             "Backup failures",
             "Failed attempts per hour. The node logs the cause, and the next attempt resumes the work.",
             (Query(f"sum by ({PROCESS}) (increase(facteur_backup_failures_total{{$where}}[1h]))", PROCESS_LEGEND),),
+        ),
+        Panel(
+            "First backups",
+            "Groups by the state of their first backup. A `pending` group cannot be restored yet.",
+            (Query("sum by (first_backup) (facteur_backup_groups{$where})", "{{first_backup}}"),),
         ),
         Panel(
             "Catch-up pending",

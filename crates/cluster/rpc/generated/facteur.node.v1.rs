@@ -1863,6 +1863,28 @@ pub struct ProcessReport {
     /// The size of a storage node's tables, if their engine is sled.
     #[prost(uint64, optional, tag = "29")]
     pub sled_table_bytes: ::core::option::Option<u64>,
+    /// The groups that a storage node leads and that have their first backup.
+    #[prost(uint32, repeated, tag = "30")]
+    pub saved_groups: ::prost::alloc::vec::Vec<u32>,
+    /// Those that lack it. A group is in neither list until its leader has read the backup.
+    #[prost(uint32, repeated, tag = "31")]
+    pub unsaved_groups: ::prost::alloc::vec::Vec<u32>,
+    /// Absent unless it is a storage node that scrubs.
+    #[prost(message, optional, tag = "32")]
+    pub scrub: ::core::option::Option<ScrubReport>,
+}
+/// How far a node's scrub of the message bodies is.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubReport {
+    /// The bytes that the current or last pass has verified; 0 before the first.
+    #[prost(uint64, tag = "1")]
+    pub verified_bytes: u64,
+    /// The bytes that it has yet to verify.
+    #[prost(uint64, tag = "2")]
+    pub remaining_bytes: u64,
+    /// Time since the last pass ended, unless the next has begun.
+    #[prost(uint64, optional, tag = "3")]
+    pub finished_seconds: ::core::option::Option<u64>,
 }
 /// A background job that keeps failing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -53,7 +53,7 @@ pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
     Absence, FailingJob, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport,
-    ServiceReport, WaitReport,
+    ScrubReport, ServiceReport, WaitReport,
 };
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};

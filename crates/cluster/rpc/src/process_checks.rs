@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use mailstore::StoreError;
+use mailstore::{GroupId, StoreError};
 
 use crate::call::{Channel, calls};
 use crate::control::CertificateView;
@@ -78,6 +78,23 @@ pub struct ProcessReport {
     pub keeps_old_tables: bool,
     /// The size of a storage node's tables, if their engine is sled.
     pub sled_table_bytes: Option<u64>,
+    /// The groups that a storage node leads and that have their first backup.
+    pub saved_groups: Vec<GroupId>,
+    /// Those that lack it. A group is in neither list until its leader has read the backup.
+    pub unsaved_groups: Vec<GroupId>,
+    /// `None` unless it is a storage node that scrubs.
+    pub scrub: Option<ScrubReport>,
+}
+
+/// How far a node's scrub of the message bodies is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ScrubReport {
+    /// The bytes that the current or last pass has verified; zero before the first.
+    pub verified_bytes: u64,
+    /// The bytes that it has yet to verify.
+    pub remaining_bytes: u64,
+    /// Seconds since the last pass ended, unless the next has begun.
+    pub finished_seconds: Option<u64>,
 }
 
 /// A background job that keeps failing.
@@ -231,7 +248,9 @@ messages! {
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
+        saved_groups, unsaved_groups, scrub,
     };
+    ScrubReport => ScrubReport { verified_bytes, remaining_bytes, finished_seconds };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

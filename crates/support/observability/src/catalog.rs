@@ -11,10 +11,10 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, CONTENT, DELIVERY,
-    DIRECTION, DIRECTORY, DISK, DISK_JOB, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB, KNOWLEDGE, LEVEL,
-    LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH, PEER, PROTOCOL,
-    REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION, WAIT,
-    WEBHOOK,
+    DIRECTION, DIRECTORY, DISK, DISK_JOB, FIRST_BACKUP, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB,
+    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH,
+    PEER, PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME,
+    VERSION, WAIT, WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -435,6 +435,11 @@ pub const METRICS: &[Metric] = &[
         "Estimated disk space of this node's replicas, without garbage.",
     )),
     in_bytes(gauge(
+        "facteur_disk_garbage",
+        &[],
+        "Estimated disk space that sweeps and compaction can free on this node.",
+    )),
+    in_bytes(gauge(
         "facteur_disk_capacity",
         &[],
         "Disk space that this node's replicas could take: theirs, the garbage, and the free space above the reserve.",
@@ -489,6 +494,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Corrupt message bodies found by scrubbing.",
     ),
+    in_bytes(gauge(
+        "facteur_scrub_remaining",
+        &[],
+        "Size of the message bodies that the scrub has yet to verify in its current or first pass; 0 between passes. \
+         Updated every minute. Absent if scrubbing is disabled.",
+    )),
     gauge(
         "facteur_blobs_missing",
         &[],
@@ -555,6 +566,12 @@ pub const METRICS: &[Metric] = &[
         "facteur_backup_healthy",
         &[],
         "1 if the backup destination works and is shared by all nodes, and the last attempt for each led group succeeded.",
+    ),
+    gauge(
+        "facteur_backup_groups",
+        &[FIRST_BACKUP],
+        "Groups that this node leads, by whether their first backup is complete. A pending group cannot be restored yet. \
+         The new group of a split counts once the split has ended.",
     ),
     gauge(
         "facteur_backup_catch_up_pending",

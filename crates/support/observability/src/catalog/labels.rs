@@ -374,6 +374,11 @@ pub(super) const SERVICE: Label = Label {
     ]),
 };
 
+pub(super) const FIRST_BACKUP: Label = Label {
+    name: "first_backup",
+    values: Values::Listed(&["complete", "pending"]),
+};
+
 pub(super) const SAVED: Label = Label {
     name: "saved",
     values: Values::Listed(&["accounts", "changes"]),
