@@ -25,6 +25,7 @@ mod guard;
 mod layers;
 mod layout;
 mod memory;
+pub mod progress;
 mod range;
 mod row_cache;
 mod shard;

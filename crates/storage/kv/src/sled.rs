@@ -1,12 +1,13 @@
 //! The engine on sled 0.34, arranged so that sled's known faults cost a rebuild but never data.
 //!
 //! Those faults shape the design: `flush` does not fsync, so nothing is trusted after a power loss; sled panics on
-//! corrupt files, so every call is guarded; `flush_async` deadlocks under load, so it is never called; and the default
-//! cache is 1 GiB per instance, so the caller must set its size.
+//! corrupt files, so every call is guarded; `flush_async` deadlocks under load, so it is never called; the default
+//! cache is 1 GiB per instance, so the caller must set its size; and a scan overfills any cache, so each is a `scan::Scan`.
 
 mod checksums;
 mod files;
 mod marker;
+mod scan;
 mod shard;
 mod table;
 

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use super::scan::Scan;
 use crate::engine::TableId;
 
 const SUM: u8 = 0;
@@ -90,9 +91,10 @@ pub(super) fn apply(
 /// the table.
 pub(super) fn verify(db: &sled::Db, prefix: &Prefix) -> sled::Result<bool> {
     let mut rest = stored(db, prefix)?;
-    for row in db.scan_prefix(prefix) {
+    for row in Scan::prefix(db, prefix) {
         let (key, value) = row?;
         rest.subtract(&key, &value);
+        crate::progress::record(key.len() + value.len());
     }
     Ok(rest == Checksum::default())
 }

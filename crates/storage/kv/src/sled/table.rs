@@ -9,6 +9,7 @@ use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::checksums::{self, Prefix};
+use super::scan::Scan;
 use super::shard::{self, SledShard, SledStore};
 use crate::engine::{ShardId, Table, TableId, View};
 use crate::guard::guarded;
@@ -68,7 +69,7 @@ impl SledTable {
         };
         let instance = self.shard.instance()?;
         let rows = self.shard.read(&instance, |store| {
-            sled::Result::Ok(store.tree.range::<&[u8], _>((from, to)))
+            sled::Result::Ok(Scan::new(&store.tree, store.tree.range::<&[u8], _>((from, to))))
         })?;
         Ok(Box::new(Cursor {
             table: self,
@@ -98,8 +99,8 @@ impl SledTable {
         self.shard.write(|SledStore { tree: db, .. }| {
             let mut changes = BTreeMap::new();
             for prefix in batch.cleared() {
-                for key in db.scan_prefix(self.key(prefix)).keys() {
-                    changes.insert(key?, None);
+                for row in Scan::prefix(db, &self.key(prefix)) {
+                    changes.insert(row?.0, None);
                 }
             }
             for (key, value) in batch.changes(&KeyRange::all(), Direction::Forward) {
@@ -145,11 +146,12 @@ impl Table for SledTable {
         let _no_views = self.without_views();
         loop {
             let removed = self.shard.write(|SledStore { tree: db, .. }| {
-                let first = db.scan_prefix(self.prefix).keys().take(WIPE_ROWS);
+                let first = Scan::prefix(db, &self.prefix).take(WIPE_ROWS);
                 let changes = first
-                    .map(|key| Ok((key?, None)))
+                    .map(|row| Ok((row?.0, None)))
                     .collect::<sled::Result<Vec<_>>>()?;
                 let count = changes.len();
+                crate::progress::record(changes.iter().map(|(key, _)| key.len()).sum());
                 checksums::apply(db, &self.prefix, changes).map(|()| count)
             })?;
             if removed < WIPE_ROWS {
@@ -178,7 +180,7 @@ impl View for SledView<'_> {
 struct Cursor<'a> {
     table: &'a SledTable,
     instance: Arc<Instance<SledStore>>,
-    rows: Option<sled::Iter>,
+    rows: Option<Scan>,
     direction: Direction,
 }
 

@@ -98,6 +98,44 @@ fn killed_process_is_trusted_in_same_boot() {
     assert_eq!(count(&engine), 1000);
 }
 
+/// Returns how many bytes this thread has read from files.
+fn bytes_read() -> u64 {
+    let counters = fs::read_to_string("/proc/thread-self/io").expect("the I/O counters");
+    let read = counters.lines().find_map(|line| line.strip_prefix("rchar: "));
+    read.expect("a counter").parse().expect("a number")
+}
+
+/// What a scan leaves in memory is what the next one does not read from the files.
+#[test]
+fn neither_verification_nor_scans_keep_the_table_in_memory() {
+    /// The size of a row with the records of 64 messages.
+    const ROW_BYTES: u64 = 3_600;
+    const ROWS: u64 = 12_800;
+    /// Each of the 256 parts of sled's cache keeps its last leaf, and may have been too early to evict another.
+    const KEPT_BYTES_MAX: u64 = 16 << 20;
+    let directory = TempDir::new().expect("a temporary directory");
+    let engine = open(&directory, "boot");
+    let row: Vec<u8> = (0..ROW_BYTES).map(|_| 7).collect();
+    for chunk in 0..ROWS / 100 {
+        let mut batch = Batch::new();
+        (0..100).for_each(|at| batch.put(format!("{:06}", chunk * 100 + at), row.clone()));
+        engine
+            .table(TABLE)
+            .apply_batch(&batch)
+            .expect("the batch is applied");
+    }
+    let left = kill(&engine, &directory);
+    let engine = open(&left, "boot");
+    let table = engine.table(TABLE);
+    for direction in [Direction::Reverse, Direction::Forward, Direction::Reverse] {
+        let before = bytes_read();
+        let rows = table.range(&KeyRange::all(), direction).expect("the range opens");
+        assert_eq!(rows.filter(Result::is_ok).count() as u64, ROWS);
+        let kept = (ROWS * ROW_BYTES).saturating_sub(bytes_read() - before);
+        assert!(kept < KEPT_BYTES_MAX, "{kept} bytes were in memory");
+    }
+}
+
 #[test]
 fn killed_process_is_not_trusted_in_other_or_unknown_boot() {
     for (first, second) in [("boot", "other"), ("", "")] {
