@@ -153,9 +153,9 @@ pub(crate) async fn run(
 
 fn row(script: ScriptView) -> [String; 4] {
     let failure = script.last_failure.map(|failure| {
-        // Earlier versions recorded control characters from the message.
         let time = failure.time;
         let line = failure.line;
+        // Earlier versions recorded control characters from the message.
         let cause = failure.cause.replace(char::is_control, "");
         format!("{time}, line {line}: {cause}")
     });

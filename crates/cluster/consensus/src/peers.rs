@@ -285,8 +285,8 @@ impl Peers {
             kind: PeerCallKind::Ping,
             payload: ping.encode_to_vec().into(),
         };
-        // The same as the failure detection time.
         let transport = Arc::clone(&self.transport);
+        // The same as the failure detection time.
         let deadline = self.options.ping_interval * 3;
         Box::pin(async move {
             let response = transport.call(call, deadline).await;

@@ -2,7 +2,7 @@
 
 use crate::wording::printable;
 
-/// Where the packages keep the settings, for a process that does not say. In a pod, the environment names the file.
+/// The packages' settings file, which is assumed for a process that reports none. In a pod, the environment names the file.
 const SETTINGS_FILE: &str = "/etc/facteur/facteur.toml";
 
 /// The remedy for a problem.
@@ -124,7 +124,7 @@ impl Process {
     }
 }
 
-/// Quotes a name that another process has reported for the shell.
+/// Shell-quotes a name that another process has reported.
 pub(crate) fn word(name: &str) -> String {
     host::shell::word(&printable(name))
 }

@@ -128,7 +128,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
             accepts_packed: topology.feature_level >= FeatureLevel::PACKED_CHUNKS,
-            resumes_logins: topology.feature_level >= FeatureLevel::VERSION_0_2,
+            resumes_logins: topology.feature_level >= FeatureLevel::RESUMED_LOGINS,
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
             lost: topology.sites.reconciliation.lost.clone(),

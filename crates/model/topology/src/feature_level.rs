@@ -65,6 +65,14 @@ impl FeatureLevel {
     pub const JMAP: Self = Self::VERSION_0_2;
     /// Packs are rewritten and returned to the disks, and imports wait for offloading.
     pub const PACK_REWRITES: Self = Self::VERSION_0_2;
+    /// Changes of limits and login rules, and the end of a restore, are applied in one entry, without reading the old value first.
+    pub const ATOMIC_ACCOUNT_CHANGES: Self = Self::VERSION_0_2;
+    /// A returning user's login goes straight to the leader of their account, without a lookup.
+    pub const RESUMED_LOGINS: Self = Self::VERSION_0_2;
+    /// Messages that are moved to another account are retained for undelete.
+    pub const UNDELETE_AFTER_TRANSFER: Self = Self::VERSION_0_2;
+    /// The end of a hold on the outgoing queue is recorded.
+    pub const QUEUE_RELEASES: Self = Self::VERSION_0_2;
     /// Webhooks also report refused mail.
     pub const COMPLETE_EVENTS: Self = Self::VERSION_0_2;
 

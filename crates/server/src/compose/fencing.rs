@@ -19,6 +19,11 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a node tries to tell the others of a rollback, and how long it then lets them read the topology.
 const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_secs(5);
 const LINGER_TIME: Duration = Duration::from_secs(1);
+/// The pause between attempts to tell the other nodes.
+const ANNOUNCEMENT_RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+const IF_SUCCESSOR_IS_LOST: &str = "if the recovered cluster is lost too, `facteur recover --force` continues from this data \
+    and that cluster's backup";
 
 const MAY_BE_COPY: &str = "if this is a copy of a cluster that still runs, do none of that: copy it again, and give it no backup or bucket of the \
     original. If instead a copy has written to this cluster's backup, stop the copy, run `facteur recover --claim-backup` on each \
@@ -87,7 +92,7 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
             while access.known().get().is_some_and(|known| !known.is_rolled_back)
                 && access.submit(&Command::MarkRolledBack).await.is_err()
             {
-                sleep(LINGER_TIME / 5).await;
+                sleep(ANNOUNCEMENT_RETRY_PAUSE).await;
             }
         };
         let _ = timeout(ANNOUNCEMENT_TIME_MAX, announce).await;
@@ -96,7 +101,7 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
     failure(contradiction, access.known().get().as_deref())
 }
 
-/// A compromised proxy must not be able to stop a cluster permanently.
+/// Fences the node. On a proxy's word it does so only provisionally, so that a compromised proxy cannot stop the cluster for good.
 fn fence(replicas: &Replicas, testimony: Testimony) {
     let contradiction = Contradiction::Superseded(testimony.takeover);
     if testimony.is_from_storage {
@@ -114,7 +119,7 @@ pub fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failur
         (Contradiction::RolledBack, Some(known)) => failure
             .advise(format!("otherwise {}", diagnosis::remedy(known, |_| true).advice))
             .advise(MAY_BE_COPY),
-(Contradiction::Superseded(_), _) => failure.advise("if the recovered cluster is lost too, `facteur recover --force` continues from this data and that cluster's backup"),
+        (Contradiction::Superseded(_), _) => failure.advise(IF_SUCCESSOR_IS_LOST),
         _ => failure,
     }
 }

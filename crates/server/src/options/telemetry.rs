@@ -12,8 +12,8 @@ const USUAL_DATA_DIR: &str = "/var/lib/facteur";
 
 /// Returns the telemetry options of the process with this name in the cluster.
 pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version: &str) -> Options {
-    // Not `server.host_name`, which all proxies may share.
     let log = &settings.log;
+    // Not `server.host_name`, which all proxies may share.
     let host = host::name();
     let instance = instance_id(name, &host, &settings.server.data_dir);
     let own = [

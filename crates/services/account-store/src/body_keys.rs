@@ -74,20 +74,20 @@ impl AccountStore {
         };
         let content = self.content_store();
         let owner = (*account, &key);
-        let mut names = BTreeMap::new();
+        let mut encrypted_ids = BTreeMap::new();
         for inline_blob in &mut entry.inline_blobs {
             let plain = inline_blob.blob;
             *inline_blob = content.encrypt_inline(inline_blob, owner)?;
-            names.insert(plain, inline_blob.blob);
+            encrypted_ids.insert(plain, inline_blob.blob);
             stored.remove(&plain);
         }
-        let seal =
+        let encrypt =
             |plain| async move { Ok::<_, StoreError>((plain, content.encrypt(group, plain, owner).await?)) };
-        let sealing: Vec<_> = stored.into_iter().map(seal).collect();
-        let sealing = stream::iter(sealing).buffer_unordered(CONCURRENT_ENCRYPTIONS_MAX);
-        names.extend(sealing.try_collect::<Vec<_>>().await?);
+        let encrypting: Vec<_> = stored.into_iter().map(encrypt).collect();
+        let encrypting = stream::iter(encrypting).buffer_unordered(CONCURRENT_ENCRYPTIONS_MAX);
+        encrypted_ids.extend(encrypting.try_collect::<Vec<_>>().await?);
         for blob in entry.command.new_blobs_mut() {
-            *blob = names.get(blob).copied().unwrap_or(*blob);
+            *blob = encrypted_ids.get(blob).copied().unwrap_or(*blob);
         }
         Ok(())
     }

@@ -71,9 +71,9 @@ pub(crate) fn check_guard(guard: &Guard, level: FeatureLevel) -> Result<(), Stor
 #[deny(clippy::wildcard_enum_match_arm)]
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
-        Command::Account(command) => needed_for_accounts(command),
-        Command::Mailbox(command) => needed_for_mailboxes(command),
-        Command::Message(command) => needed_for_messages(command),
+        Command::Account(command) => level_for_accounts(command),
+        Command::Mailbox(command) => level_for_mailboxes(command),
+        Command::Message(command) => level_for_messages(command),
         Command::Undelete(UndeleteCommand::Remove(remove))
             if remove.may_evict
                 || remove.remembers_marks
@@ -83,7 +83,7 @@ fn required_level(command: &Command) -> FeatureLevel {
             FeatureLevel::CONSOLE
         }
         Command::Emails(edit) if edit.reader.is_some() => FeatureLevel::SHARED_EMAILS,
-        Command::Emails(edit) if edit.charges_net_size || edit.outgoing.iter().any(has_record) => {
+        Command::Emails(edit) if edit.charges_net_size || edit.outgoing.iter().any(has_submission_record) => {
             FeatureLevel::SUBMISSIONS
         }
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
@@ -91,8 +91,8 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Undelete(UndeleteCommand::Remove(_) | UndeleteCommand::Undo(_)) => {
             FeatureLevel::SUPPORT_TOOLS
         }
-        Command::Outgoing(command) => needed_for_outgoing(command),
-        Command::Transfer(command) => needed_for_transfers(command),
+        Command::Outgoing(command) => level_for_outgoing(command),
+        Command::Transfer(command) => level_for_transfers(command),
         Command::Address(command) => match command {
             AddressCommand::TakeOver { .. } => FeatureLevel::CUSTOMER_BORDERS,
             AddressCommand::ActivateAlias { .. } => FeatureLevel::SCRIPTS,
@@ -100,7 +100,7 @@ fn required_level(command: &Command) -> FeatureLevel {
             | AddressCommand::Activate { .. }
             | AddressCommand::Release { .. } => FeatureLevel::default(),
         },
-        Command::Domain(command) => needed_for_domains(command),
+        Command::Domain(command) => level_for_domains(command),
         Command::ImapSieveEvent(command) => match command {
             ImapSieveCommand::Trigger(_, command) => required_level(command).max(FeatureLevel::SCRIPTS),
             ImapSieveCommand::ScriptDecision(review) if review.delivery.has_fallbacks() => {
@@ -108,7 +108,7 @@ fn required_level(command: &Command) -> FeatureLevel {
             }
             ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
         },
-        Command::Import(command) => needed_for_imports(command),
+        Command::Import(command) => level_for_imports(command),
         Command::Script(
             ScriptCommand::Put { .. }
             | ScriptCommand::Delete { .. }
@@ -137,7 +137,7 @@ fn required_level(command: &Command) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
+fn level_for_domains(command: &DomainCommand) -> FeatureLevel {
     match command {
         DomainCommand::Create(change, _) | DomainCommand::Configure(change)
             if change.fields.contains(&DomainField::Hosting) =>
@@ -159,10 +159,10 @@ fn needed_for_domains(command: &DomainCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
+fn level_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
-        AccountCommand::Support(command) => needed_for_support(command),
-        AccountCommand::Forwarding(command) => needed_for_forwarding(command),
+        AccountCommand::Support(command) => level_for_support(command),
+        AccountCommand::Forwarding(command) => level_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::PACK_REWRITES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. }) => {
             FeatureLevel::PACK_REWRITES
@@ -170,7 +170,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         AccountCommand::ChangeLimits(_)
         | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::FinishRestoration(..)
-        | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_)) => FeatureLevel::VERSION_0_2,
+        | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_)) => FeatureLevel::ATOMIC_ACCOUNT_CHANGES,
         AccountCommand::Webhook(WebhookCommand::ReportRefusal) => FeatureLevel::COMPLETE_EVENTS,
         AccountCommand::UpdateIndex(_) => FeatureLevel::JMAP,
         AccountCommand::Numbering(_) => FeatureLevel::TAKEOVERS,
@@ -237,7 +237,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
+fn level_for_support(command: &SupportCommand) -> FeatureLevel {
     match command {
         SupportCommand::EndSessions => FeatureLevel::CONSOLE,
         SupportCommand::RestoreAccess { .. } => FeatureLevel::LOGIN_CHECKS,
@@ -252,7 +252,7 @@ fn needed_for_support(command: &SupportCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
+fn level_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
     match command {
         ForwardingCommand::ChangeForward { .. } => FeatureLevel::CONSOLE,
         _ if command.has_bindings() => FeatureLevel::BOUND_TARGETS,
@@ -267,7 +267,7 @@ fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
+fn level_for_imports(command: &ImportCommand) -> FeatureLevel {
     match command {
         ImportCommand::Tracked(import) => match import.step {
             ImportStep::Open(_)
@@ -292,13 +292,13 @@ fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
+fn level_for_transfers(command: &TransferCommand) -> FeatureLevel {
     match command {
         TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SHARED_FILING,
-        // A transfer has a sender if a user caused it, and none if an administrator did.
         TransferCommand::Settle {
             undelete: Some(_), ..
-        } => FeatureLevel::VERSION_0_2,
+        } => FeatureLevel::UNDELETE_AFTER_TRANSFER,
+        // A transfer has a sender if a user caused it, and none if an administrator did.
         TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::RecordSharing(_)
@@ -312,7 +312,7 @@ fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
+fn level_for_messages(command: &MessageCommand) -> FeatureLevel {
     match command {
         MessageCommand::Copy { trash_allowance, .. } if *trash_allowance != QuotaUsage::default() => {
             FeatureLevel::TRASH_ALLOWANCE
@@ -325,7 +325,7 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
             FlagOperation::ReplaceWithin(_) => FeatureLevel::SHARING,
             FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => FeatureLevel::default(),
         },
-        MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(has_record) => {
+        MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(has_submission_record) => {
             FeatureLevel::SUBMISSIONS
         }
         MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(is_local_forward) => {
@@ -345,7 +345,7 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
+fn level_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
     match command {
         MailboxCommand::MoveInbox { .. } => FeatureLevel::INBOX_MOVES,
         MailboxCommand::Grant(change) => match change.to {
@@ -367,10 +367,10 @@ fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn needed_for_outgoing(command: &OutgoingCommand) -> FeatureLevel {
+fn level_for_outgoing(command: &OutgoingCommand) -> FeatureLevel {
     match command {
         OutgoingCommand::Submission(_) => FeatureLevel::SUBMISSIONS,
-        OutgoingCommand::Salvage { mail, .. } if has_record(mail) => FeatureLevel::SUBMISSIONS,
+        OutgoingCommand::Salvage { mail, .. } if has_submission_record(mail) => FeatureLevel::SUBMISSIONS,
         OutgoingCommand::Salvage { .. } => FeatureLevel::STANDBY_SETS,
         OutgoingCommand::Requeue { mail, .. } if is_local_forward(mail) => FeatureLevel::BOUND_TARGETS,
         OutgoingCommand::RecordAttempt { .. }
@@ -380,7 +380,7 @@ fn needed_for_outgoing(command: &OutgoingCommand) -> FeatureLevel {
     }
 }
 
-fn has_record(mail: &OutgoingMail) -> bool {
+fn has_submission_record(mail: &OutgoingMail) -> bool {
     mail.submission.is_some()
 }
 

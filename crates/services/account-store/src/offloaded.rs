@@ -147,7 +147,7 @@ impl AccountStore {
 
     /// Takes the bodies that an entry adds out of their packs, if the account has offloaded them before. The old objects and backups
     /// say nothing about whether they are safe now, and they may be uploaded precisely because those are lost.
-    pub(crate) async fn return_uploaded(&self, group: GroupId, entry: &Entry) -> Result<(), StoreError> {
+    pub(crate) async fn take_out_of_packs(&self, group: GroupId, entry: &Entry) -> Result<(), StoreError> {
         let Subject::Account(account) = entry.subject else {
             return Ok(());
         };

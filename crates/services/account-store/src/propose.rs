@@ -174,7 +174,7 @@ impl AccountStore {
             check_readable(&entry)?;
             self.add_lineages(group, &mut entry).await?;
             self.encrypt_new_content(group, &mut entry).await?;
-            Box::pin(self.return_uploaded(group, &entry)).await?;
+            Box::pin(self.take_out_of_packs(group, &entry)).await?;
             let is_revocation = revokes(entry.command.without_context());
             let began = tokio::time::Instant::now();
             let reply = self.commit_with_attribution(group, entry, by).await;
@@ -182,8 +182,8 @@ impl AccountStore {
                 content.pacer().note_write(began.elapsed());
             }
             if is_revocation && reply.is_ok() {
-                // A new password or a revoked right should survive a takeover, so wait for a standby. The change is
-                // committed whether or not one answers.
+                // A new password or a revoked right should survive a takeover, so wait up to two seconds for a
+                // standby. The change is committed whether or not one answers.
                 self.replication().is_on_standby(group).await;
             }
             if let Some(account) = account {
@@ -201,7 +201,7 @@ impl AccountStore {
         mut entry: Entry,
         mut by: Attribution,
     ) -> Result<Reply, StoreError> {
-        // Entries have a clock from the feature level on at which they may have an attribution.
+        // An attribution needs the same feature level as `policy.clock`. Without a clock, the entry is committed as it is.
         let policy = entry.policy.as_mut().filter(|policy| policy.clock.is_some());
         let (&Subject::Account(account), Some(policy)) = (&entry.subject, policy) else {
             return self.replication().propose(group, entry).await;
@@ -270,7 +270,7 @@ impl AccountStore {
             let has_wide_limits = level >= FeatureLevel::CUSTOMER_BORDERS;
             EntryPolicy {
                 has_wide_limits,
-                records_release: level >= FeatureLevel::VERSION_0_2,
+                records_release: level >= FeatureLevel::QUEUE_RELEASES,
                 has_complete_events: level >= FeatureLevel::COMPLETE_EVENTS,
                 has_full_history: level >= FeatureLevel::CONSOLE,
                 clock: (level >= FeatureLevel::CLOCK_CORRECTION).then(|| {

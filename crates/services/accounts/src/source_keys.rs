@@ -71,8 +71,8 @@ impl AccountRouter {
             }
             let crossing = self.check_crossing(&before, new, aliases).await?;
             self.note_domain(DomainName::of(new)).await?;
-            // Nobody is there to answer a refusal, which would defer all mail for the new address.
             let owner = before.account.clone();
+            // Nobody is there to answer a refusal, which would defer all mail for the new address.
             let ended = ended_targets(old, crossing);
             self.rebind(&owner, ended.clone()).await?;
             let renamed = self.rename(&selector, before, new.clone()).await;

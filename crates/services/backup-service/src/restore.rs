@@ -494,7 +494,7 @@ impl Restorer {
         if !is_served(saved.account) {
             target.note("the saved account had been removed; the restored one is not");
         }
-        if self.service.backups.store.feature_level() >= FeatureLevel::VERSION_0_2 {
+        if self.service.backups.store.feature_level() >= FeatureLevel::ATOMIC_ACCOUNT_CHANGES {
             let finish = AccountCommand::FinishRestoration(restoration, LEASE_KEY);
             match self.change(target, Command::Account(finish)).await {
                 // An account at its limit of tracking records evicts the lease.

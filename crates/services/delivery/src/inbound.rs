@@ -333,6 +333,7 @@ impl Inbound {
             if events.is_empty() {
                 events.push(log.dropped(&base));
             }
+            // Below `FeatureLevel::SCRIPTS`, the recipients of one account are told apart by their mailboxes.
             let request = request.unwrap_or_else(|| {
                 let copies = delivery.copies.iter();
                 let mailboxes: Vec<&str> = copies.map(|copy| copy.mailbox.as_str()).collect();

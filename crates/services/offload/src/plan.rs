@@ -97,7 +97,9 @@ impl Rules {
                 bytes = 0;
             }
         }
-        portions.extend((bytes >= self.bytes_min && !open.is_empty()).then_some(open));
+        if bytes >= self.bytes_min && !open.is_empty() {
+            portions.push(open);
+        }
         portions
     }
 
@@ -109,21 +111,26 @@ impl Rules {
         };
         let merges = packs.iter().filter(|(pack, _)| is_small(pack)).count() as u64 >= MERGE_COUNT;
         let mut groups = Vec::<Vec<OldPack>>::new();
-        let mut filled = (0, 0);
+        let mut group_bytes = 0;
+        let mut group_bodies = 0;
         for (pack, since) in packs {
             let bytes = pack.contents.frame_bytes();
             let has_dead = pack.kept.len() < pack.contents.bodies.len();
-            if !(pack.kept_bytes * 2 < bytes
-                || has_dead && since <= self.rewrite_before
-                || merges && is_small(&pack))
-            {
+            let is_mostly_dead = pack.kept_bytes * 2 < bytes;
+            let is_overdue = has_dead && since <= self.rewrite_before;
+            let is_merged = merges && is_small(&pack);
+            if !(is_mostly_dead || is_overdue || is_merged) {
                 continue;
             }
-            filled = (filled.0 + pack.kept_bytes, filled.1 + pack.kept.len());
+            group_bytes += pack.kept_bytes;
+            group_bodies += pack.kept.len();
             match groups.last_mut() {
-                Some(group) if filled.0 <= self.bytes_max && filled.1 <= PACK_BODIES_MAX => group.push(pack),
+                Some(group) if group_bytes <= self.bytes_max && group_bodies <= PACK_BODIES_MAX => {
+                    group.push(pack)
+                }
                 Some(_) | None => {
-                    filled = (pack.kept_bytes, pack.kept.len());
+                    group_bytes = pack.kept_bytes;
+                    group_bodies = pack.kept.len();
                     groups.push(vec![pack]);
                 }
             }
@@ -141,7 +148,9 @@ pub(crate) fn live_packs(
     let mut referenced = BTreeMap::new();
     packs.retain(|pack| is_chosen(pack.id));
     if !packs.is_empty() {
-        read::live_blobs(rows, &mut |blob| referenced.extend([(BodyName::of(blob), blob)]))?;
+        read::live_blobs(rows, &mut |blob| {
+            referenced.insert(BodyName::of(blob), blob);
+        })?;
     }
     let weigh = |Pack { id, state, since, .. }| {
         let PackState::Live(contents) = state else {

@@ -32,8 +32,8 @@ impl Offloader {
         let mut replaces = Vec::new();
         let mut outcome = Ok(());
         for old in packs {
-            let (id, lacking);
-            id = old.id;
+            let id = old.id;
+            let lacking;
             (pack, lacking) = self.add_kept(owner, pack, old).await?;
             if lacking.is_empty() {
                 replaces.push(id);

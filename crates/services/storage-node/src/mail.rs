@@ -391,7 +391,7 @@ impl Node {
         Ok(summary)
     }
 
-    /// Reads changes likewise. They are expected to have about this many `states`.
+    /// Reads changes after refreshing a virtual mailbox. `states` estimates how many message states are read.
     async fn current_changes(
         &self,
         caller: &Caller,

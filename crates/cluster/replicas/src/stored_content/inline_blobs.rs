@@ -53,9 +53,9 @@ impl InlineBlobSink for StoredContent {
             .iter()
             .map(|inline_blob| unpack(inline_blob))
             .collect();
-        // Use the current time, so that blobs of replayed entries are not garbage-collected before their rows exist.
         let store = &self.inner.store;
         let group = store_group(group);
+        // Use the current time, so that blobs of replayed entries are not garbage-collected before their rows exist.
         let now = self.now();
         let persisted = match budget {
             CallCost::Short => store.try_put_unsynced(group, &blobs, now),

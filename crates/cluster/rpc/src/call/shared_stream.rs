@@ -133,8 +133,8 @@ async fn exchange(
 ) -> Result<Streamed<CallAnswer>, CallError> {
     let caller = context.clone();
     Ok(serve_multiplexed(&context, calls, move |call| {
-        // A task for each call, so that none blocks another. It is aborted when the stream ends.
         let number = call.number;
+        // A task for each call, so that none blocks another. It is aborted when the stream ends.
         let mut task = JoinSet::new();
         let route = routes.0.get(call.method.as_str());
         let started = route.ok_or_else(|| Status::unimplemented("")).and_then(|route| {

@@ -96,8 +96,8 @@ impl Utf7 {
     pub(super) fn finish(&mut self, out: &mut String) {
         let words = std::mem::take(&mut self.words);
         let is_digit = |at| words.get(at).is_some_and(|byte| base64_value(*byte).is_some());
-        // `digits_end` never moves back, which keeps the lookahead linear.
         let mut start = 0;
+        // `digits_end` never moves back, which keeps the lookahead linear.
         let mut digits_end = 0;
         for end in std::mem::take(&mut self.word_ends) {
             if let Some(run) = self

@@ -57,7 +57,7 @@ impl Client {
             self.transport.flush().await?;
             self.transport.release_buffers();
             let is_partial = self.framer.has_partial_command();
-            // The acknowledgement is a system call, and only needed before a wait.
+            // An immediate TCP ACK costs a system call, so it is sent only before waiting for the rest of a command.
             let read = match is_partial.then(|| self.transport.read_more().now_or_never()) {
                 Some(Some(read)) => read,
                 Some(None) | None => {

@@ -127,7 +127,7 @@ pub(super) async fn local_content(
         });
     let located = located.collect();
     let reader = store.clone();
-    let effort = effort_of(&located);
+    let effort = cost_of(&located);
     let policy = Policy {
         on_missing: OnMissing::Report,
         accepts_packed: true,
@@ -135,7 +135,7 @@ pub(super) async fn local_content(
     let parts: Vec<Part> = Portions(located).flatten().collect();
     let read = store
         .content_pool()
-        .run_as(effort, move || read_some(&reader, group, &parts, policy).0);
+        .run_as(effort, move || read_one_slice(&reader, group, &parts, policy).0);
     let mut chunks = store.disk_waits().watch(read).await.unwrap_or_default();
     // The content must end with a whole range. IMAP cannot report a failure within a message, except by disconnecting.
     chunks.truncate(
@@ -147,8 +147,8 @@ pub(super) async fn local_content(
     chunks
 }
 
-/// Returns how long the ranges take to read. A single chunk counts as short, and is read without changing threads.
-fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
+/// Returns whether reading the ranges is short or long work. A single chunk counts as short, and is read without changing threads.
+fn cost_of(located: &VecDeque<LocatedRange>) -> CallCost {
     let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
     if total_bytes <= u64::from(CHUNK_BYTES) {
         CallCost::Short
@@ -169,7 +169,7 @@ enum ReadScheduling {
 impl ReadScheduling {
     fn of(located: &VecDeque<LocatedRange>) -> Self {
         let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
-        let effort = effort_of(located);
+        let effort = cost_of(located);
         if effort == CallCost::Short
             || (located.len() <= FEW_MESSAGES && total_bytes <= u64::from(PORTION_BYTES))
         {
@@ -322,7 +322,7 @@ async fn read_portion(
     let mut fetched = None;
     loop {
         let rest = parts.get(chunks.len()..).unwrap_or_default();
-        let read = read_parts(&store, owner, rest, policy, scheduling).await;
+        let read = read_in_slices(&store, owner, rest, policy, scheduling).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
         let Some(failure) = failure else {
@@ -352,7 +352,7 @@ async fn read_portion(
 }
 
 /// Reads parts up to the first failure, and returns that error too. Those that take more than a time slice are read concurrently.
-async fn read_parts(
+async fn read_in_slices(
     store: &AccountStore,
     owner: (GroupId, AccountId),
     parts: &[Part],
@@ -361,7 +361,7 @@ async fn read_parts(
 ) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
     let reader = store.clone();
     let wanted = parts.to_vec();
-    let read = move || read_some(&reader, owner.0, &wanted, policy);
+    let read = move || read_one_slice(&reader, owner.0, &wanted, policy);
     let first = async {
         match scheduling {
             ReadScheduling::Direct(effort) => store.content_pool().run_as(effort, read).await,
@@ -413,7 +413,7 @@ async fn fetch(
 }
 
 /// Reads parts for one time slice or up to the first failure, and returns that error too.
-fn read_some(
+fn read_one_slice(
     store: &AccountStore,
     group: GroupId,
     parts: &[Part],

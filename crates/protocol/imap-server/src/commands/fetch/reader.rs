@@ -19,7 +19,7 @@ use crate::status;
 
 /// Maximum bytes to read and discard, which is faster than a new request.
 const DISCARD_BYTES_MAX: u32 = 256 * 1024;
-/// If a read fails with a permit that is this old, the permit may have expired, and is renewed.
+/// If a URLAUTH read fails with a permit that is this old, the URL is resolved again for a new one.
 const PERMIT_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Whether a requested message's content can be read.
