@@ -1464,6 +1464,22 @@ tests:
       - expr: ALERTS{alertname="ScrubCorruption"}
         eval_time: 6h50m
 
+  - name: ScrubCorruption fires on a corrupt snapshot
+    interval: 1m
+    input_series:
+      - series: facteur_blobs_damaged_total{job="facteur", instance="s1"}
+        values: 0x40
+      - series: facteur_snapshots_damaged_total{job="facteur", instance="s1"}
+        values: 0x30 1x10
+    promql_expr_test:
+      - expr: ALERTS{alertname="ScrubCorruption"}
+        eval_time: 30m
+      - expr: ALERTS{alertname="ScrubCorruption", alertstate="firing"}
+        eval_time: 32m
+        exp_samples:
+          - labels: ALERTS{alertname="ScrubCorruption", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+
   # Test time starts at the Unix epoch, so 1,209,600 is the end of day 14.
   - name: CertificateExpires fires 14 days before expiry for a process of 0.4.0, and resolves on renewal
     interval: 1m

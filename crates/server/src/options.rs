@@ -22,6 +22,7 @@ pub(crate) mod proxy;
 pub(crate) mod rspamd;
 pub mod sieve;
 pub mod storage;
+pub mod table_format;
 pub(crate) mod telemetry;
 pub mod user_sources;
 pub mod webhook;

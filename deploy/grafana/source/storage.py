@@ -100,9 +100,12 @@ SAFETY = Row(
             (each("facteur_blobs_missing"),),
         ),
         Panel(
-            "Corrupt message bodies",
-            "Found by the scrub since the process started. They are repaired from other replicas.",
-            (each("facteur_blobs_damaged_total"),),
+            "Corrupt message bodies and snapshots",
+            "Found by the scrub since the process started. Other replicas repair bodies, and the tables snapshots.",
+            (
+                each("facteur_blobs_damaged_total"),
+                Query("facteur_snapshots_damaged_total{$where}", PROCESS_LEGEND + " snapshots"),
+            ),
             limits=(1, 2),
             runbooks=("ScrubCorruption",),
         ),

@@ -13,3 +13,4 @@ mod missing_files;
 mod power;
 mod slow_clients;
 mod slow_reads;
+mod snapshots;

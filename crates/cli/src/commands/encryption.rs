@@ -10,6 +10,7 @@ use data_dir::at_rest::{KEYS_FILE, REQUEST_FILE, is_requested};
 use encryption::{DataKeyNumber, DataKeys, MasterKeys};
 use host::exit::{Exit, Failure, OrExit};
 use host::{durable_file, output};
+use server::options::table_format::{TableFormat, TableKey};
 use settings::Settings;
 
 use crate::arguments::{EncryptionCommand, SettingsArguments};
@@ -32,7 +33,14 @@ fn status(settings: &Settings) -> Result<(), Failure> {
     let (data, newest) = encrypted(settings)?;
     let files = inventory::files(&data).or_exit(Exit::Io, data.display())?;
     let is_pending = is_requested(&data).or_exit(Exit::Io, data.display())?;
-    output::print(&table(&files, newest, is_pending))
+    output::print(&table(&files, newest, is_pending))?;
+    let tables = TableFormat::of(&data).or_exit(Exit::Io, data.display())?;
+    if tables.is_some_and(|tables| tables.key == TableKey::None) {
+        output::print(
+            "\nthe tables are not encrypted yet; the next start with intact snapshots rebuilds them\n",
+        )?;
+    }
+    Ok(())
 }
 
 fn rotate(settings: &Settings) -> Result<(), Failure> {

@@ -17,6 +17,7 @@ pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
 pub(crate) mod sites;
+pub(crate) mod tables;
 
 use crate::kubernetes::Workstation;
 use crate::problem::Problem;
@@ -24,7 +25,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 30] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 31] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         isolation::minority,
@@ -51,6 +52,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         clocks::problems,
         backups::problems,
         offload::problems,
+        tables::problems,
         domains::leftovers,
         domains::orphaned_targets,
         redundancy::missing_voters,

@@ -19,6 +19,7 @@ mod replicas;
 mod replication;
 mod rounds;
 mod slots;
+mod snapshot_scrub;
 mod stored_content;
 
 pub use blobstore::Summary as VersionedSummary;
@@ -37,6 +38,7 @@ pub use replicas::{
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use rounds::GroupFailures;
 pub use slots::{Departures, RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
+pub use snapshot_scrub::SnapshotScrubOptions;
 pub use stored_content::{
     BackgroundJob, ContentPeer, ContentPlacement, ContentPush, Followers, PAGE_MESSAGES, PageHits, PageId,
     Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryReader, body_blob_ids,

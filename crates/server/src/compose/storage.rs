@@ -11,7 +11,6 @@ use data_dir::{at_rest, completeness, disk_path};
 use disk::{DiskPath, Reserves};
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit};
-use kv::Engine;
 use log_lines::with_causes;
 use mailstore::ports::{GroupStatus, LeaderStatus};
 use replicas::{
@@ -23,6 +22,7 @@ use storage_node::{Node, NodeEvents, NodeParts, SieveFilter, SiteScripts, TextIn
 use wal::{Log, Wal};
 
 use super::clients::Clients;
+use super::tables::Tables;
 use super::time::WithClocks;
 use super::{ProcessContext, connections, external_auth, maintenance, tables, user_sources};
 use crate::machine::Machine;
@@ -50,7 +50,7 @@ pub struct Storage {
     pub members: Members,
     /// The site-wide Sieve scripts.
     pub scripts: Arc<SiteScripts>,
-    engine: Arc<dyn Engine>,
+    pub(crate) tables: Tables,
 }
 
 impl Storage {
@@ -89,7 +89,7 @@ impl Storage {
         let reserve_of = |part| Reserve::for_content(reserves.of(&disk_path(part)));
         let log = Arc::new(open_log(context, reserve_of("log"))?);
         let (blobs, opened) = open_blobs(context, reserve_of("blobs"), accepts_missing_segments)?;
-        let engine = tables::open(context)?;
+        let tables = tables::open(context, &log)?;
         let peers = Peers::new(Arc::new(GrpcLinks::new(connections::dial_storage(context)?)));
         let placement = ReplicaPlacement::new(peers.clone());
         let content = stored_content(context, &blobs, &placement, reserves.clone());
@@ -104,7 +104,7 @@ impl Storage {
             disk: context.data.disk(),
             reserves: reserves.map(|content| Reserve::for_content(content).entries),
             log,
-            engine: Arc::clone(&engine),
+            engine: Arc::clone(&tables.engine),
             transport: Arc::new(peers.clone()),
             blocking: Blocking::threads(options::blocking_threads(&context.settings)),
             options: options::groups(&context.settings, log_disk_bytes(context)?),
@@ -147,7 +147,7 @@ impl Storage {
                 connections::storage_cluster(context)?,
             ),
             scripts,
-            engine,
+            tables,
         })
     }
 
@@ -234,7 +234,7 @@ impl Storage {
                 return tracing::warn!(%error, "failed to sync the blob store; leaving the tables unclean");
             }
         }
-        let engine = self.engine;
+        let engine = self.tables.engine;
         let closing = tokio::task::spawn_blocking(move || engine.close()).await;
         match closing {
             Ok(Ok(())) => {}

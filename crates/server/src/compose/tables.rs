@@ -1,71 +1,118 @@
-//! Opens the table engine that the settings select.
+//! Opens the tables, and decides whether those of the last run may be discarded.
 
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use consensus::{KEY_TEXT_VERSION, text_in_key};
+use consensus::{KEY_TEXT_VERSION, ReplicaId, text_in_key, verify_snapshot};
 use data_dir::{at_rest, disk_path};
 use host::exit::{Exit, Failure, OrExit};
 use kv::{
-    BootId, BufferOptions, BufferedEngine, EncryptedEngine, Engine, FjallEngine, MemoryEngine, RebuildReason,
-    ShardState, SledEngine,
+    BootId, BufferOptions, BufferedEngine, EncryptedEngine, Engine, FjallEngine, Layout, MemoryEngine,
+    RebuildReason, ShardState, SledEngine,
 };
+use log_lines::with_causes;
 use settings::TableEngine;
+use wal::Log;
 
 use super::ProcessContext;
 use crate::options::storage as options;
+use crate::options::table_format::{TABLES, TableFormat, TableKey};
 
 /// Identifies the current boot; see `random(4)`.
 pub(super) const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 /// With less free space, the tables are not written.
 const FLUSH_SPACE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Opens the tables. Those that are damaged or belong to another engine or key are discarded.
+/// The open tables.
+#[derive(Clone)]
+pub(crate) struct Tables {
+    pub(crate) engine: Arc<dyn Engine>,
+    /// The replicas that could not have rebuilt theirs. If there are any, the tables are in the format of the last run, which
+    /// differs from the configured one.
+    pub(crate) damaged_snapshots: Vec<ReplicaId>,
+}
+
+/// Opens the tables. Damaged ones are discarded, and so are those of another engine, key or shard count if all snapshots are intact.
 ///
 /// # Errors
 ///
-/// Fails if even empty tables cannot be created.
-pub fn open(context: &ProcessContext) -> Result<Arc<dyn Engine>, Failure> {
+/// Fails if even empty tables cannot be created, or if the old ones can neither be read nor rebuilt.
+pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failure> {
     let settings = &context.settings;
-    let shards = format!("settings: `{}`", settings.written_key("storage.kv_shards"));
-    match settings.storage.engine {
+    let setting = format!("settings: `{}`", settings.written_key("storage.kv_shards"));
+    let shards = options::partitions(settings).or_exit(Exit::Config, setting)?;
+    let stored = TableFormat::of(context.data.path()).or_exit(Exit::Io, TABLES)?;
+    let layout = match settings.storage.engine {
+        TableEngine::Sled => Layout::Sled(shards),
+        TableEngine::Fjall => Layout::Fjall,
         TableEngine::Memory => {
-            let partitions = options::partitions(settings).or_exit(Exit::Config, shards)?;
-            Ok(Arc::new(MemoryEngine::new(partitions)))
+            return Ok(Tables {
+                engine: Arc::new(MemoryEngine::new(shards)),
+                damaged_snapshots: Vec::new(),
+            });
         }
-        TableEngine::Sled => open_on_disk(context, |directory| {
-            let sled = options::sled(settings, directory, boot_id()).or_exit(Exit::Config, shards)?;
-            SledEngine::open(sled).or_exit(Exit::Io, "tables")
-        }),
-        TableEngine::Fjall => open_on_disk(context, |directory| {
-            FjallEngine::open(&options::fjall(settings, directory)).or_exit(Exit::Io, "tables")
-        }),
+    };
+    let encryption = context.data.encryption();
+    let key = encryption.map_or(TableKey::None, |encryption| {
+        TableKey::Data(encryption.keys.newest())
+    });
+    let mut format = TableFormat { layout, key };
+    let mut damaged_snapshots = Vec::new();
+    if let Some(stored) = stored.filter(|stored| *stored != format) {
+        damaged_snapshots = verify_snapshots(context, log);
+        if !damaged_snapshots.is_empty() {
+            tracing::warn!(
+                kept = ?stored,
+                configured = ?format,
+                "keeping the old tables, because a snapshot is damaged; a start after it has been written again rebuilds them"
+            );
+            format = stored;
+        }
     }
+    Ok(Tables {
+        engine: open_on_disk(context, format)?,
+        damaged_snapshots,
+    })
+}
+
+/// Reads all snapshots, and returns the replicas whose tables cannot be rebuilt.
+fn verify_snapshots(context: &ProcessContext, log: &Log) -> Vec<ReplicaId> {
+    tracing::info!(
+        "the tables have another engine, data key or number of shards; verifying the snapshots before a rebuild"
+    );
+    let is_damaged = |replica: &ReplicaId| {
+        let verified = verify_snapshot(context.data.disk(), log, context.formats.clone(), *replica);
+        if let Err(error) = &verified {
+            tracing::error!(%replica, error = with_causes(error), "a snapshot is damaged; only intact tables can replace it");
+        }
+        verified.is_err()
+    };
+    let replicas = log.groups().into_iter().map(|logged| ReplicaId(logged.0));
+    replicas.filter(is_damaged).collect()
 }
 
 /// Opens an engine in the data directory, behind encryption and the write buffer.
-fn open_on_disk<E: Engine>(
-    context: &ProcessContext,
-    open: impl FnOnce(PathBuf) -> Result<E, Failure>,
-) -> Result<Arc<dyn Engine>, Failure> {
-    let directory = context.data.private("tables")?;
-    let engine: Arc<dyn Engine> = match context.data.encryption() {
-        Some(encryption) => {
-            let (key, ciphers) = encryption.keys.table_ciphers();
+fn open_on_disk(context: &ProcessContext, format: TableFormat) -> Result<Arc<dyn Engine>, Failure> {
+    let directory = context.data.private(TABLES)?;
+    let engine: Arc<dyn Engine> = match format.key {
+        TableKey::None => open_engine(context, format, directory)?,
+        TableKey::Foreign => return Err(unreadable_tables(context)),
+        TableKey::Data(key) => {
+            let ciphers = context
+                .data
+                .encryption()
+                .and_then(|encryption| encryption.use_for_tables(key));
+            let ciphers = ciphers.ok_or_else(|| unreadable_tables(context))?;
             let key = format_args!("{key}-v{KEY_TEXT_VERSION}");
-            let engine = open(at_rest::directory_for_key(&directory, key).or_exit(Exit::Io, "tables")?)?;
-            Arc::new(EncryptedEngine::new(
-                Arc::new(engine),
-                Arc::new(ciphers),
-                text_in_key,
-            ))
+            let directory = at_rest::directory_for_key(&directory, key).or_exit(Exit::Io, TABLES)?;
+            let engine = open_engine(context, format, directory)?;
+            Arc::new(EncryptedEngine::new(engine, Arc::new(ciphers), text_in_key))
         }
-        None => Arc::new(open(directory)?),
     };
     log_rebuilds(&*engine);
     let disk = context.data.disk();
-    let tables = disk_path("tables");
+    let tables = disk_path(TABLES);
     let has_space = move || {
         !disk
             .free_bytes(&tables)
@@ -74,6 +121,36 @@ fn open_on_disk<E: Engine>(
     let buffered = BufferedEngine::with_space_check(engine, BufferOptions::default(), has_space);
     let buffered = buffered.or_exit(Exit::TemporaryFailure, "failed to spawn the table writer thread")?;
     Ok(Arc::new(buffered))
+}
+
+fn open_engine(
+    context: &ProcessContext,
+    format: TableFormat,
+    directory: PathBuf,
+) -> Result<Arc<dyn Engine>, Failure> {
+    // The size of the cache depends on the engine, which may not be the configured one.
+    let mut settings = context.settings.clone();
+    settings.storage.engine = format.engine();
+    Ok(match format.layout {
+        Layout::Sled(shards) => {
+            settings.storage.kv_shards = shards.get().into();
+            let sled = options::sled(&settings, directory, boot_id()).or_exit(Exit::Config, TABLES)?;
+            Arc::new(SledEngine::open(sled).or_exit(Exit::Io, TABLES)?)
+        }
+        Layout::Fjall => {
+            Arc::new(FjallEngine::open(&options::fjall(&settings, directory)).or_exit(Exit::Io, TABLES)?)
+        }
+    })
+}
+
+fn unreadable_tables(context: &ProcessContext) -> Failure {
+    let line = format!(
+        "{}: another version or a lost data key has encrypted these tables, and a snapshot that would rebuild them is damaged; nothing was deleted",
+        context.data.join(TABLES).display()
+    );
+    Failure::new(Exit::Software, line).advise(
+        "start the version that wrote them, or replace the node (`facteur node replace`); to try a rebuild anyway, move the contents of that directory aside",
+    )
 }
 
 /// Logs why this start takes longer than usual, if it does.

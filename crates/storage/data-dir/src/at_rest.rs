@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use disk::Disk;
-use encryption::{DataKeyNumber, DataKeys, EncryptedDisk, Error, MasterKeys};
+pub use encryption::DataKeyNumber;
+use encryption::{DataKeys, EncryptedDisk, Error, MasterKeys, TableCiphers};
 use host::exit::{Exit, Failure, OrExit};
 use host::file_diagnostics;
 use log_lines::with_causes;
@@ -36,6 +37,8 @@ pub struct Encryption {
     waiting_bytes: Arc<AtomicU64>,
     /// The keys that were in use when a server opened the directory.
     used_at_start: Option<Arc<UsedKeys>>,
+    /// The key of the open tables. It is an older one if a damaged snapshot has prevented their rebuild.
+    tables_key: Arc<OnceLock<DataKeyNumber>>,
 }
 
 /// The result of scanning all files but the bodies while none is being created.
@@ -107,7 +110,12 @@ impl Encryption {
             return;
         };
         let by_bodies = inventory::keys(bodies);
-        let is_used = |key| key >= used.newest || used.by_files.contains(&key) || by_bodies.contains(&key);
+        let is_used = |key| {
+            key >= used.newest
+                || used.by_files.contains(&key)
+                || by_bodies.contains(&key)
+                || self.tables_key.get() == Some(&key)
+        };
         match self.keys.remove_unused(is_used, &used.masters) {
             Ok(0) => {}
             Ok(count) => tracing::info!(count, "dropped unused data keys"),
@@ -124,7 +132,14 @@ impl Encryption {
             keys,
             waiting_bytes: Arc::default(),
             used_at_start: None,
+            tables_key: Arc::default(),
         }
+    }
+
+    /// Returns the ciphers for the tables, and keeps their data key from being dropped. Returns `None` if it is gone already.
+    pub fn use_for_tables(&self, key: DataKeyNumber) -> Option<TableCiphers> {
+        self.tables_key.get_or_init(|| key);
+        self.keys.table_ciphers_of(key)
     }
 
     /// Returns the bytes in files that are not yet encrypted with the newest data key.
@@ -153,7 +168,7 @@ fn without_data_keys(line: String) -> Failure {
     )
 }
 
-/// Scans the files for their keys. Tables and indexes do not count: they are rebuilt unless they use the newest key.
+/// Scans the files for their keys. Indexes do not count: they are rebuilt unless they use the newest key. See `tables_key` for the tables.
 fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKeys> {
     let mut parts = inventory::PARTS.to_vec();
     parts.retain(|part| *part != inventory::BODIES);

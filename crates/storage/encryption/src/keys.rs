@@ -188,13 +188,6 @@ impl DataKeys {
         self.ring.read().newest().0
     }
 
-    /// Returns the table ciphers and the number of the data key that they derive from.
-    #[must_use]
-    pub fn table_ciphers(&self) -> (DataKeyNumber, TableCiphers) {
-        let (number, key) = self.current();
-        (number, TableCiphers::new(key))
-    }
-
     /// Returns the ciphers for tables under a data key, if that still exists.
     #[must_use]
     pub fn table_ciphers_of(&self, number: DataKeyNumber) -> Option<TableCiphers> {

@@ -103,6 +103,7 @@ job_names! {
     ReplicaSetup = "replica_setup", LongSteps;
     Scrub = "scrub", Steps;
     SlotMoves = "slot_moves", Steps;
+    SnapshotScrub = "snapshot_scrub", Steps;
     Splits = "splits", Short;
     Sweep = "sweep", LongSteps;
     TakeoverChecks = "takeover_checks", Steps;

@@ -494,6 +494,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Corrupt message bodies found by scrubbing.",
     ),
+    counter(
+        "facteur_snapshots_damaged",
+        &[],
+        "Corrupt snapshots found by scrubbing, or by a start that would have rebuilt the tables from them.",
+    ),
     in_bytes(gauge(
         "facteur_scrub_remaining",
         &[],

@@ -808,14 +808,14 @@ groups:
             own disks are fast.
           runbook_url: docs/runbooks/FsyncSlow.md
       - alert: ScrubCorruption
-        expr: increase(facteur_blobs_damaged_total[6h]) > 0
+        expr: increase(facteur_blobs_damaged_total[6h]) > 0 or increase(facteur_snapshots_damaged_total[6h]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} found corrupt message bodies on its disk"
+          summary: "{{ $labels.instance }} found corrupt data on its disk"
           description: >-
-            The scrub on {{ $labels.instance }} {{ $labels.pod }} found about {{ $value | humanize }} corrupt bodies in
-            six hours. They are repaired from other replicas, but the disk is likely to fail again.
+            The scrub on {{ $labels.instance }} {{ $labels.pod }} found about {{ $value | humanize }} corrupt bodies or
+            snapshots in six hours. They are repaired automatically, but the disk is likely to fail again.
           runbook_url: docs/runbooks/ScrubCorruption.md
 
       # After three failures, only searches extend an index until an operator rebuilds it.

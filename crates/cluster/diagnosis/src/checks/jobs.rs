@@ -93,6 +93,7 @@ fn explanations(job: JobName) -> (Needs, Option<Check>) {
         | JobName::RecoveryPoints
         | JobName::ReplicaSetup
         | JobName::Scrub
+        | JobName::SnapshotScrub
         | JobName::ThoroughCompaction => (Needs::OwnDisk, None),
         JobName::OffloadCacheAgeing | JobName::OffloadCacheTrim => (Needs::OwnDisk, Some(Check::Offload)),
     }

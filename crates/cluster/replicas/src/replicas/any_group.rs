@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use consensus::{
-    Error, Group, GroupStatus, GroupWatch, LogPosition, MailMachine, NodeId, ReplicaId, TopologyMachine,
+    Blocking, Error, Group, GroupStatus, GroupWatch, LogPosition, MailMachine, NodeId, ReplicaId,
+    ReplicaSnapshot, TopologyMachine,
 };
 use mailstore::{GroupId, StoreError};
 
@@ -117,6 +118,22 @@ impl AnyGroup {
 }
 
 impl Replicas {
+    /// Returns the snapshots of the running replicas, ordered by group.
+    pub(crate) fn snapshots(&self) -> Vec<(GroupId, ReplicaId, ReplicaSnapshot)> {
+        let topology = self.inner.topology.all().into_iter().map(AnyGroup::Topology);
+        let mail = self.inner.groups.all().into_iter().map(AnyGroup::Mail);
+        let snapshots = topology.chain(mail).map(|group| match group {
+            AnyGroup::Mail(group) => (group.id(), group.replica(), group.snapshot()),
+            AnyGroup::Topology(group) => (group.id(), group.replica(), group.snapshot()),
+        });
+        snapshots.collect()
+    }
+
+    /// Returns the pool for calls that read the replicas' files.
+    pub(crate) fn blocking(&self) -> &Blocking {
+        &self.inner.blocking
+    }
+
     /// Returns the local replica of a group.
     pub(super) fn any_group(&self, id: GroupId) -> Result<AnyGroup, StoreError> {
         if id != TOPOLOGY {

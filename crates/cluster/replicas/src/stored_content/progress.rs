@@ -20,6 +20,8 @@ pub enum BackgroundJob {
     AccountScan = 2,
     /// The verification of all blobs.
     Scrub = 3,
+    /// The verification of all snapshots.
+    SnapshotScrub = 4,
 }
 
 impl BackgroundJob {

@@ -82,6 +82,7 @@ impl OwnReport {
                 .iter()
                 .map(|role| role.word().to_owned())
                 .collect(),
+            keeps_old_tables: storage.is_some_and(|storage| !storage.tables.damaged_snapshots.is_empty()),
             ..ProcessReport::default()
         };
         Ok(Self {

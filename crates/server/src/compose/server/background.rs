@@ -6,7 +6,7 @@ use accounts::AccountRouter;
 use data_dir::at_rest::rotation::KeyRotation;
 use data_dir::blob_maintenance;
 use host::exit::{Exit, Failure, OrExit};
-use replicas::{BackgroundJob, Content, Controller, Environment};
+use replicas::{BackgroundJob, Content, Controller, Environment, SnapshotScrubOptions};
 use router::find_moved_nodes;
 use storage_node::{Membership, Node};
 
@@ -89,6 +89,7 @@ impl Server {
             Ok(())
         });
         self.maintain_blobs();
+        self.scrub_snapshots();
         Ok(())
     }
 
@@ -143,6 +144,38 @@ impl Server {
                 stop,
             ));
         }
+    }
+
+    /// Spawns the scrub of the local snapshots, if any. It also has those rewritten that the start found damaged.
+    fn scrub_snapshots(&mut self) {
+        let Some(storage) = &self.storage else { return };
+        let counter = self.metrics.as_ref().map(|metrics| {
+            let counter = metrics
+                .meter("server")
+                .u64_counter("facteur_snapshots_damaged")
+                .build();
+            // The first increase is visible only after a sample of zero.
+            counter.add(0, &[]);
+            counter
+        });
+        let settings = &self.context.settings;
+        let interval = options::storage::scrub(settings).map(|pace| pace.interval);
+        let bytes_per_second_max = settings.storage.scrub_bytes_per_second_max.bytes();
+        let damaged = storage.tables.damaged_snapshots.clone();
+        let replicas = storage.replicas.clone();
+        let started = self.started.clone();
+        let stop = self.tasks.stop_token();
+        self.tasks.spawn_until_stopped(async move {
+            started.cancelled().await;
+            let options = SnapshotScrubOptions {
+                interval,
+                bytes_per_second_max,
+                now: Machine.steady_now(),
+                damaged,
+                count_damage: Box::new(move || counter.iter().for_each(|counter| counter.add(1, &[]))),
+            };
+            replicas.scrub_snapshots(options, stop).await;
+        });
     }
 
     /// Returns a router for the storage node's own use that follows the topology.
