@@ -2,6 +2,7 @@
 
 mod examples;
 mod moving;
+mod overview;
 
 use std::path::PathBuf;
 
@@ -9,14 +10,18 @@ use admin_cli::{AdminCommand, CompletionsArguments, ConsentArguments, ScriptComm
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use mailstore::name::MailboxName;
 pub use moving::{AccessArguments, AccountsArguments, ExportArguments, ImportArguments};
+pub use overview::program;
 use settings::{Override, Role};
 
 /// Maximum number of storage nodes in one Kubernetes Secret, which holds 1 MiB.
 pub const SECRET_NODES_MAX: u64 = 500;
 
+/// The column at which help is wrapped on a wide terminal.
+const HELP_WIDTH_MAX: usize = 100;
+
 /// A distributed mail server: IMAP, JMAP, POP3, LMTP and Sieve on Raft-replicated storage
 #[derive(Debug, Parser)]
-#[command(name = "facteur", version, about, max_term_width = 100)]
+#[command(name = "facteur", version, about, max_term_width = HELP_WIDTH_MAX)]
 pub struct Arguments {
     #[command(flatten)]
     pub settings: SettingsArguments,

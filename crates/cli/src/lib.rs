@@ -11,7 +11,7 @@ mod demo;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::FromArgMatches;
 use host::core_dumps;
 use host::exit::Exit;
 pub use server::Build;
@@ -23,7 +23,7 @@ use arguments::Arguments;
 pub fn run(build: Build) -> ExitCode {
     core_dumps::forbid();
     tls::init();
-    let matches = Arguments::command().version(build.version).try_get_matches();
+    let matches = arguments::program().version(build.version).try_get_matches();
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) => return report_parse_error(&without_credentials(error)),

@@ -6,6 +6,7 @@ use std::path::Path;
 use clap::{Arg, Command, CommandFactory};
 
 use crate::arguments::Arguments;
+use crate::arguments::overview::GROUPS;
 
 const PAGE: &str = "docs/reference/commands.md";
 
@@ -36,11 +37,14 @@ fn help_text_stays_text() {
 fn page() -> String {
     let mut program = Arguments::command().disable_help_subcommand(true);
     program.build();
-    let mut text = format!("{INTRODUCTION}\n| Command | Purpose |\n|---|---|\n");
-    for command in visible(&program) {
-        let name = command.get_name();
-        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-        writeln!(text, "| [`{name}`](#{name}) | {} |", cell(&about)).expect("memory");
+    let mut text = INTRODUCTION.to_owned();
+    for (heading, names) in GROUPS {
+        write!(text, "\n| {heading} | Purpose |\n|---|---|\n").expect("memory");
+        for name in *names {
+            let command = program.find_subcommand(name).expect("a command");
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            writeln!(text, "| [`{name}`](#{name}) | {} |", cell(&about)).expect("memory");
+        }
     }
     let everywhere = rows(&program);
     let status = program.find_subcommand("status").expect("an admin command");
