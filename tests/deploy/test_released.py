@@ -10,6 +10,7 @@ sled's tables and no encryption, so its bodies are packed chunks. `tests/release
 It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature. `tests/released/489e196d.tar.xz` is
 version 0.3.0, in format 7. It adds a secured account with a sending limit, a history and a removal that can be undone.
 `tests/released/640d03e6.tar.xz` is version 0.4.0, in format 8. It adds an account that has scheduled a message.
+`tests/released/ddd9cac0.tar.xz` is version 0.5.0, in format 9. It adds a shared mailbox with pages of summaries.
 """
 
 import base64
@@ -46,10 +47,20 @@ STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
 START_TIME_MAX = 60
 TEST_TIME_MAX = 3600
 # The releases that wrote backups, and their feature levels.
-LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12, "489e196d": 13, "640d03e6": 14}
+LEVELS = {
+    "ed42646": 6,
+    "f63cc04": 7,
+    "1a5e192b": 10,
+    "302eee72": 11,
+    "0d12d52b": 12,
+    "489e196d": 13,
+    "640d03e6": 14,
+    "ddd9cac0": 15,
+}
 JMAP_RELEASES = [release for release, level in LEVELS.items() if level >= 12]
 SUPPORT_RELEASES = [release for release, level in LEVELS.items() if level >= 13]
 SCHEDULING_RELEASES = [release for release, level in LEVELS.items() if level >= 14]
+PAGING_RELEASES = [release for release, level in LEVELS.items() if level >= 15]
 
 
 def free_port() -> int:
@@ -186,6 +197,13 @@ def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
     for kind, shown in expected.get("forwarding", {}).items():
         added = {} if kind == "vacation" else {"pending": [], "inactive": []}
         assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown | added
+
+
+def envelopes_digest(server: Server, mailbox: str) -> str:
+    """Returns the SHA-256 of the responses to a listing of one of Anna's mailboxes."""
+    with login(server.port, ANNA) as client:
+        client.select(mailbox, readonly=True)
+        return hashlib.sha256(repr(client.uid("FETCH", "1:*", "(ENVELOPE)")[1]).encode()).hexdigest()
 
 
 def stolen_inbox(server: Server) -> dict[str, str]:
@@ -496,6 +514,24 @@ def test_restore_queues_a_scheduled_message_for_the_same_time(facteur: Path, sit
         client = JmapClient(port, LATER, LATER_PASSWORD)
         check_scheduled(server, client, submission)
         check_cancellation(server, client, submission)
+
+
+@pytest.mark.parametrize("release", PAGING_RELEASES)
+def test_paged_mailbox_is_listed_and_shared_before_and_after_finalizing(
+    facteur: Path, site: tuple[Path, dict[str, Any]]
+) -> None:
+    root, expected = site
+    paged = expected["paged"]
+    port = free_port()
+    with Server(facteur, root / "data", site_settings(root) | {"jmap.http": f"127.0.0.1:{port}"}).running() as server:
+        for is_finalized in [False, True]:
+            if is_finalized:
+                assert "Raised the feature level" in server.run("cluster", "finalize-upgrade")
+            assert envelopes_digest(server, "Paged") == paged["envelopes"]
+            reader = JmapClient(port, "old@example.org")
+            reader.account = expected["jmap"][0]["account"]
+            assert sorted(mailbox["id"] for mailbox in reader.call("Mailbox/get")["list"]) == paged["mailboxes"]
+            assert sorted(reader.call("Email/query")["ids"]) == paged["shared"]
 
 
 @pytest.mark.parametrize("release", ["ed42646"])
