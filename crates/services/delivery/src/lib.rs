@@ -46,7 +46,7 @@ pub use imapsieve::ImapSieve;
 pub use inbound::Inbound;
 pub use incoming::Incoming;
 pub use outgoing::{CopyCheck, Outbox, OutgoingOptions};
-pub use queues::{AccountQueue, AllQueuesDue, QueuesDue, find_queues};
+pub use queues::{AccountQueue, AllQueuesDue, QueuesDue, RequestedScans, find_queues};
 pub use quota_warnings::{QuotaWarner, QuotaWarnings};
 pub use script_failures::ScriptFailures;
 pub use service::{DeliveryOptions, DeliveryParts, DeliveryService};

@@ -284,7 +284,7 @@ impl Outbox {
             let (found, queues) = mpsc::channel(FOUND_MAX);
             let finding = async {
                 tokio::join!(
-                    find_queues(&self.store, &due.outgoing, read::has_outgoing, found),
+                    find_queues(&self.store, &due.outgoing, found),
                     self.schedule_found(queues)
                 )
             };

@@ -19,7 +19,6 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::time::Timestamp;
 use mailstore::webhook::{EventNumber, WebhookCommand};
-use mailstore_engine::read;
 use parking_lot::Mutex;
 use throttle::Backoff;
 use tokio::sync::mpsc;
@@ -108,7 +107,7 @@ impl Webhooks {
             let (found, queues) = mpsc::channel(FOUND_MAX);
             let work = async {
                 tokio::join!(
-                    find_queues(&self.store, &due.webhook_events, read::has_events, found),
+                    find_queues(&self.store, &due.webhook_events, found),
                     self.schedule_found(queues),
                     self.commit_departing(),
                     join_all((0..SENDERS).map(|_| self.run_sender(options, SenderPool::Main))),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use account_store::LeaderScan;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -155,7 +156,8 @@ impl Offloader {
         let mut damaged = Vec::new();
         let has_damage = |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.is_damaged));
         replication.read_barrier(group).await?;
-        for account in replication.accounts_where(group, None, has_damage).await? {
+        let scan = LeaderScan::of_group(&self.store, group, None);
+        for account in scan.accounts_where(has_damage).await? {
             let packs = self.query((group, account), read::packs).await?.into_iter();
             damaged.extend(
                 packs

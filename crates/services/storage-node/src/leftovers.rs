@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use account_store::tables;
+use account_store::{LeaderScan, tables};
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
@@ -24,6 +24,8 @@ const CHECK_PAUSE: Duration = Duration::from_mins(1);
 const RESCAN_CHECKS: u64 = 5;
 const SCHEDULE: Schedule =
     Schedule::new(JobName::DomainLeftovers, EARLY_RETRY, CHECK_PAUSE).starting_after(CHECK_PAUSE);
+
+const NAMES_A_DOMAIN: AccountPredicate = |rows| Ok(!read::named_domains(rows)?.is_empty());
 
 struct LeftoverCheck {
     node: Node,
@@ -69,14 +71,21 @@ impl Node {
         &self,
         group: GroupId,
     ) -> Result<BTreeMap<DomainName, Vec<AccountId>>, StoreError> {
-        let names_any: AccountPredicate = |rows| Ok(!read::named_domains(rows)?.is_empty());
-        let mut named = BTreeMap::<_, Vec<_>>::new();
-        for account in self
+        let accounts = self
             .store
             .replication()
-            .accounts_where(group, None, names_any)
-            .await?
-        {
+            .accounts_where(group, None, NAMES_A_DOMAIN)
+            .await?;
+        self.domains_named_by(group, accounts).await
+    }
+
+    async fn domains_named_by(
+        &self,
+        group: GroupId,
+        accounts: Vec<AccountId>,
+    ) -> Result<BTreeMap<DomainName, Vec<AccountId>>, StoreError> {
+        let mut named = BTreeMap::<_, Vec<_>>::new();
+        for account in accounts {
             let names = self.store.query_group(group, Subject::Account(account), |rows| {
                 Ok(read::named_domains(rows)?)
             });
@@ -135,7 +144,10 @@ impl Node {
         let replication = self.store.replication();
         for group in replication.groups() {
             if replication.leads(group) && !findings.contains_key(&group) {
-                let named = self.named_domains(group).await?;
+                let accounts = LeaderScan::of_group(&self.store, group, None)
+                    .accounts_where(NAMES_A_DOMAIN)
+                    .await?;
+                let named = self.domains_named_by(group, accounts).await?;
                 self.link_leftovers(router, &named).await?;
                 findings.insert(group, named.into_keys().collect());
             }

@@ -29,6 +29,7 @@ mod maintenance_counters;
 mod membership;
 mod node;
 mod options;
+mod queue_scan;
 mod reconciliation;
 mod recovery;
 mod redate;

@@ -175,6 +175,7 @@ impl Node {
         let due = &self.queues_due;
         let mut runner = self.runner();
         runner.spawn(ACCOUNT_SCAN, AccountScan::new(&self, &router));
+        self.spawn_queue_scan(&mut runner);
         self.spawn_sweep(&mut runner);
         self.spawn_expiry(&mut runner);
         self.spawn_redating(&mut runner);

@@ -13,13 +13,14 @@ use async_trait::async_trait;
 use delivery::{AccountQueue, find_queues};
 use futures::future::BoxFuture;
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
-use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
 use mailstore::border::AccountMarks;
 use mailstore::command::Subject;
 use mailstore::target::{Binding, BoundTargets};
+use mailstore::{StoreError, TableError};
 use mailstore_engine::read;
-use replicas::{AccountPredicate, GroupFailures, is_not_here};
+use mailstore_engine::rows::ReadRows;
+use replicas::{GroupFailures, is_not_here};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use topology::FeatureLevel;
@@ -117,13 +118,14 @@ impl Node {
         };
         runner.spawn(SCHEDULE, job);
         Box::pin(async move {
-            self.until_identities().await;
-            let is_candidate: AccountPredicate = |rows| {
-                let targets = read::forwarding(rows)?.forward.targets;
-                Ok(!targets.is_empty()
-                    && read::account(rows)?.is_some_and(|owner| is_unsettled(&owner, &targets)))
-            };
-            find_queues(&self.store, &self.queues_due.targets, is_candidate, sender).await;
+            if self.store.feature_level() < FeatureLevel::BOUND_TARGETS {
+                self.until_identities().await;
+                // Until now, targets were stored unbound, also by changes that leave no hint.
+                for group in self.led_groups() {
+                    self.queues_due.group(group);
+                }
+            }
+            find_queues(&self.store, &self.queues_due.targets, sender).await;
         })
     }
 
@@ -154,6 +156,11 @@ impl Node {
             .insert(account, names.take(NAMED_MAX).collect());
         Ok(true)
     }
+}
+
+pub(crate) fn has_unsettled_targets(rows: &dyn ReadRows) -> Result<bool, TableError> {
+    let targets = read::forwarding(rows)?.forward.targets;
+    Ok(!targets.is_empty() && read::account(rows)?.is_some_and(|owner| is_unsettled(&owner, &targets)))
 }
 
 fn is_unsettled(owner: &Account, targets: &BoundTargets) -> bool {

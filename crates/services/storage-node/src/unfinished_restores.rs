@@ -9,11 +9,12 @@ use std::time::Duration;
 use consensus::CallCost;
 use delivery::{AccountQueue, find_queues};
 use futures::future::BoxFuture;
-use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
 use mailstore::command::Subject;
+use mailstore::{StoreError, TableError};
 use mailstore_engine::read;
-use replicas::{AccountPredicate, is_not_here};
+use mailstore_engine::rows::ReadRows;
+use replicas::is_not_here;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -33,10 +34,8 @@ impl Node {
             if self.backups.stats().is_none() {
                 return;
             }
-            let is_candidate: AccountPredicate =
-                |rows| Ok(read::account(rows)?.as_ref().is_some_and(is_unfinished));
             let (sender, found) = mpsc::channel(BATCH_MAX);
-            let search = find_queues(&self.store, &self.queues_due.restores, is_candidate, sender);
+            let search = find_queues(&self.store, &self.queues_due.restores, sender);
             stop.run_until_cancelled(futures::future::join(search, self.report_candidates(found)))
                 .await;
         })
@@ -103,6 +102,10 @@ impl Node {
             }
         }
     }
+}
+
+pub(crate) fn has_unfinished_restore(rows: &dyn ReadRows) -> Result<bool, TableError> {
+    Ok(read::account(rows)?.as_ref().is_some_and(is_unfinished))
 }
 
 fn is_unfinished(account: &Account) -> bool {

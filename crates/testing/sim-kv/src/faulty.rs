@@ -11,7 +11,7 @@ use kv::{
 use parking_lot::Mutex;
 
 /// The operations that a script can match.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Operation {
     /// [`Table::apply_batch`].
     ApplyBatch,
@@ -57,6 +57,7 @@ pub struct Fault {
 #[derive(Debug, Clone, Default)]
 pub struct FaultScript {
     faults: Arc<Mutex<VecDeque<Fault>>>,
+    calls: Arc<Mutex<HashMap<Operation, u64>>>,
 }
 
 impl FaultScript {
@@ -75,7 +76,13 @@ impl FaultScript {
         self.faults.lock().len()
     }
 
+    /// Returns how many calls of one kind the engine has received.
+    pub fn calls(&self, operation: Operation) -> u64 {
+        self.calls.lock().get(&operation).copied().unwrap_or(0)
+    }
+
     fn trigger(&self, operation: Operation, shard: ShardId) -> Option<Effect> {
+        *self.calls.lock().entry(operation).or_default() += 1;
         let mut faults = self.faults.lock();
         let matches = |fault: &Fault| {
             fault.operation.is_none_or(|wanted| wanted == operation)

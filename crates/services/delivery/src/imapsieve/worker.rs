@@ -51,12 +51,7 @@ impl ImapSieve {
             let settle = |queue| self.drain_account_events(router, queue, permits).boxed();
             let work = async {
                 tokio::join!(
-                    find_queues(
-                        &self.store,
-                        &due.imapsieve_events,
-                        read::has_imapsieve_events,
-                        found
-                    ),
+                    find_queues(&self.store, &due.imapsieve_events, found),
                     drain_each(accounts, ACCOUNTS_MAX, settle)
                 )
             };

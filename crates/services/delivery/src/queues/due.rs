@@ -3,21 +3,22 @@
 use std::collections::BTreeSet;
 
 use mailstore::event::Event;
-use mailstore::slots::SlotSet;
 use mailstore::{AccountId, GroupId, Slot};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Maximum number of accounts tracked individually. For further accounts only the slot is recorded, and then scanned.
-const ACCOUNTS_MAX: usize = 4_096;
+use super::AccountQueue;
 
-/// Pending hints from applied entries for one kind of queue.
+/// The accounts that may have a queue of one kind, until its consumer takes them.
+///
+/// Adding one never waits for the consumer, which may be stuck, switched off or not started yet. Each set holds an account once, so the
+/// number of the node's accounts bounds it.
 #[derive(Default)]
 pub struct QueuesDue {
-    /// Accounts whose queue is not empty.
+    /// Those that entries have named.
     pub(super) accounts: Hints<BTreeSet<AccountId>>,
-    /// They are taken separately, because the scan of a cold group takes minutes.
-    pub(super) scans: Hints<Scans>,
+    /// Those that a scan has found.
+    pub(super) scanned: Hints<BTreeSet<AccountQueue>>,
 }
 
 /// Hints of one kind that have not been taken yet.
@@ -31,34 +32,27 @@ pub(super) struct Hints<T> {
 #[derive(Default)]
 pub struct AllQueuesDue {
     /// Transfers to other accounts.
-    pub(crate) transfers: QueuesDue,
+    pub transfers: QueuesDue,
     /// Outgoing mail.
-    pub(crate) outgoing: QueuesDue,
+    pub outgoing: QueuesDue,
     /// IMAPSIEVE events.
-    pub(crate) imapsieve_events: QueuesDue,
+    pub imapsieve_events: QueuesDue,
     /// Events for the webhook.
-    pub(crate) webhook_events: QueuesDue,
+    pub webhook_events: QueuesDue,
     /// Unfinished restores, which the leader finds in the same way and reports.
     pub restores: QueuesDue,
     /// Targets that are not bound yet, which the leader also finds in that way.
     pub targets: QueuesDue,
+    scans: Hints<RequestedScans>,
 }
 
 /// The slots and groups to scan.
 #[derive(Default, PartialEq, Eq, Debug)]
-pub(super) struct Scans {
+pub struct RequestedScans {
     /// Slots whose accounts may have come from another group.
-    slots: BTreeSet<Slot>,
+    pub slots: BTreeSet<Slot>,
     /// Groups that this node has become leader of.
-    pub(super) groups: BTreeSet<GroupId>,
-}
-
-impl Scans {
-    /// Returns the slots to scan, if there are any.
-    pub(super) fn slots(&self) -> Option<SlotSet> {
-        let slots: SlotSet = self.slots.iter().copied().collect();
-        (!slots.is_empty()).then_some(slots)
-    }
+    pub groups: BTreeSet<GroupId>,
 }
 
 impl AllQueuesDue {
@@ -69,7 +63,7 @@ impl AllQueuesDue {
             Event::OutgoingAdded { account } => self.outgoing.account(account),
             Event::ImapSieveEventQueued { account } => self.imapsieve_events.account(account),
             Event::WebhookQueued { account } => self.webhook_events.account(account),
-            Event::SlotOwned { slot } => self.slot(slot),
+            Event::SlotOwned { slot } => self.scans.add(|scans| scans.slots.insert(slot)),
             // The account may have been resumed or restored, which releases its held queues.
             Event::AccountChanged {
                 account,
@@ -86,54 +80,35 @@ impl AllQueuesDue {
         }
     }
 
-    /// Schedules a scan of the queues of a slot that has moved to this node.
-    fn slot(&self, slot: Slot) {
-        self.transfers.slot(slot);
-        self.outgoing.slot(slot);
-        self.imapsieve_events.slot(slot);
-        self.webhook_events.slot(slot);
-        self.restores.slot(slot);
-        self.targets.slot(slot);
-    }
-
     /// Schedules a scan of the queues of a group that this node has become leader of.
     pub fn group(&self, group: GroupId) {
-        self.transfers.group(group);
-        self.outgoing.group(group);
-        self.imapsieve_events.group(group);
-        self.webhook_events.group(group);
-        self.restores.group(group);
-        self.targets.group(group);
+        self.scans.add(|scans| scans.groups.insert(group));
+    }
+
+    /// Waits until a scan is scheduled, and takes all that are. Cancel-safe; supports one caller at a time.
+    pub async fn next_scans(&self) -> RequestedScans {
+        self.scans.next().await
     }
 }
 
 impl QueuesDue {
     /// Schedules a check of an account.
     pub fn account(&self, account: AccountId) {
-        let is_added = self.accounts.add(|accounts| {
-            let has_room = accounts.len() < ACCOUNTS_MAX;
-            accounts.extend(has_room.then_some(account));
-            has_room
-        });
-        if !is_added {
-            self.slot(account.slot());
-        }
+        self.accounts.add(|accounts| accounts.insert(account));
     }
 
-    fn slot(&self, slot: Slot) {
-        self.scans.add(|scans| scans.slots.insert(slot));
-    }
-
-    pub(super) fn group(&self, group: GroupId) {
-        self.scans.add(|scans| scans.groups.insert(group));
+    /// Passes on what a scan has found. Does not block.
+    pub fn found(&self, queue: AccountQueue) {
+        self.scanned.add(|queues| queues.insert(queue));
     }
 }
 
 impl<T: Default + PartialEq> Hints<T> {
-    fn add<R>(&self, add: impl FnOnce(&mut T) -> R) -> R {
-        let result = add(&mut self.pending.lock());
-        self.more.notify_one();
-        result
+    /// `insert` returns whether the hint is new.
+    fn add(&self, insert: impl FnOnce(&mut T) -> bool) {
+        if insert(&mut self.pending.lock()) {
+            self.more.notify_one();
+        }
     }
 
     /// Waits for hints and takes all that arrived since the last call. Supports one caller at a time.
@@ -155,33 +130,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hints_are_taken_once() {
-        let due = QueuesDue::default();
-        assert!(due.accounts.next().now_or_never().is_none());
-        due.account(AccountId([1; 16]));
+    fn one_scan_is_scheduled_for_all_kinds() {
+        let due = AllQueuesDue::default();
+        let slot = AccountId([1; 16]).slot();
         due.group(GroupId(2));
-        let accounts = due.accounts.next().now_or_never().expect("a hint is pending");
-        let scans = due.scans.next().now_or_never().expect("a hint is pending");
-        assert_eq!((accounts.len(), scans.groups.len()), (1, 1));
-        assert_eq!(scans.slots(), None);
-        assert!(due.accounts.next().now_or_never().is_none() && due.scans.next().now_or_never().is_none());
+        due.record(&Event::SlotOwned { slot });
+        let expected = RequestedScans {
+            slots: [slot].into(),
+            groups: [GroupId(2)].into(),
+        };
+        assert_eq!(due.next_scans().now_or_never(), Some(expected));
+        assert_eq!(due.next_scans().now_or_never(), None);
     }
 
     #[test]
-    fn excess_accounts_are_tracked_by_slot() {
-        let due = QueuesDue::default();
-        for number in 0..=ACCOUNTS_MAX as u128 {
-            due.account(AccountId(number.to_be_bytes()));
+    fn late_consumer_gets_every_account_once_and_causes_no_scan() {
+        let due = AllQueuesDue::default();
+        for number in (0..10_000_u128).chain(0..10_000) {
+            let account = AccountId(number.to_be_bytes());
+            due.outgoing.account(account);
+            due.outgoing.found(AccountQueue {
+                group: GroupId(1),
+                account,
+            });
         }
-        let accounts = due.accounts.next().now_or_never().expect("a hint is pending");
-        let taken = due.scans.next().now_or_never().expect("a hint is pending");
-        let last = AccountId((ACCOUNTS_MAX as u128).to_be_bytes());
-        assert_eq!(accounts.len(), ACCOUNTS_MAX);
-        assert!(
-            taken
-                .slots()
-                .expect("the slot of the last account")
-                .contains(last.slot())
-        );
+        let take = || {
+            let named = due.outgoing.accounts.next().now_or_never();
+            let scanned = due.outgoing.scanned.next().now_or_never();
+            (named.map(|all| all.len()), scanned.map(|all| all.len()))
+        };
+        assert_eq!(take(), (Some(10_000), Some(10_000)));
+        assert_eq!(take(), (None, None));
+        assert_eq!(due.next_scans().now_or_never(), None);
     }
 }

@@ -6,7 +6,6 @@ use accounts::AccountRouter;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use mailstore::StoreError;
-use mailstore_engine::read;
 use throttle::Backoff;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -38,7 +37,7 @@ impl Transfers {
             let drain_transfers = |queue| self.drain_transfers(router, queue, permits).boxed();
             let work = async {
                 tokio::join!(
-                    find_queues(&self.store, &due.transfers, read::has_transfers, found),
+                    find_queues(&self.store, &due.transfers, found),
                     drain_each(queues, TRANSFER_QUEUES_MAX, drain_transfers)
                 )
             };

@@ -46,6 +46,7 @@ mod pacing;
 mod passthrough;
 mod portal;
 mod queue;
+mod queue_scan;
 mod quota;
 mod read_permits;
 mod readiness;
