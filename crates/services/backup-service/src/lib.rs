@@ -20,6 +20,7 @@ mod identity;
 mod lost_group;
 mod lost_site;
 mod node_backups;
+mod on_demand;
 mod predecessor;
 mod requests;
 mod restore;

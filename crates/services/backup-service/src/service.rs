@@ -22,6 +22,7 @@ use topology::Epoch;
 use crate::error::store_error;
 use crate::identity::{Resolution, ambiguous};
 use crate::node_backups::NodeBackups;
+use crate::on_demand::OnDemand;
 use crate::restore::{Outlook, Restorer};
 use crate::{restore_points, show};
 
@@ -73,7 +74,7 @@ impl BackupService {
     }
 
     /// Includes the groups without slots: until one is saved, a restore finds the accounts that it had in an abandoned history.
-    fn mail_groups(&self) -> Vec<GroupId> {
+    pub(crate) fn mail_groups(&self) -> Vec<GroupId> {
         let known = self.backups.store.replication().known_topology();
         let mut groups: BTreeSet<_> = self.router.groups().into_iter().collect();
         groups.extend(known.iter().flat_map(|known| known.groups.keys()));
@@ -166,34 +167,8 @@ impl Backups for BackupService {
             Some(account) => Some(self.router.account_show(account).await?.account.id),
             None => None,
         };
-        let groups = match account {
-            Some(account) => vec![self.router.group_at(account)],
-            None => self.mail_groups(),
-        };
-        let request = BackupRequest {
-            since: self.backups.store.steady_now(),
-            account,
-        };
-        let backups = self.backups.clone();
-        let router = self.router.clone();
-        Ok(progress_stream(|mut sender| async move {
-            loop {
-                let saving = groups.iter().map(|group| router.save_group(*group, request));
-                let mut progress = sum(try_join_all(saving).await?);
-                if progress.is_done {
-                    // Groups that were saved to different destinations are no backup of the cluster.
-                    let problem = backups.agent()?.check_destination().await.outage();
-                    progress.failure = problem.or(progress.failure);
-                    progress.is_done = progress.failure.is_none();
-                }
-                let is_over = progress.is_done || progress.failure.is_some();
-                send_progress(&mut sender, progress).await?;
-                if is_over {
-                    return Ok(());
-                }
-                tokio::time::sleep(PROGRESS_INTERVAL).await;
-            }
-        }))
+        let backup = OnDemand::new(self.clone(), account)?;
+        Ok(progress_stream(|sender| backup.run(sender)))
     }
 
     async fn backup_list(
@@ -339,7 +314,7 @@ async fn others(repository: &Repository) -> backup::Result<Vec<ClusterBackups>> 
 }
 
 /// Aggregates the progress of several groups. What a finished group lacks is reported once all have finished.
-fn sum(mut groups: Vec<BackupProgress>) -> BackupProgress {
+pub(crate) fn sum(mut groups: Vec<BackupProgress>) -> BackupProgress {
     if groups.iter().any(|group| !group.is_done) {
         groups
             .iter_mut()

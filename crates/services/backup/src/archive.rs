@@ -29,7 +29,7 @@ use crate::save::{Progress, save_bodies};
 use crate::source::{Committed, Source, SubjectState};
 
 /// Bytes of entries fetched per read.
-const READ_BYTES: usize = 1024 * 1024;
+pub(crate) const READ_BYTES: usize = 1024 * 1024;
 /// Maximum bytes of buffered entries. Further entries stay in the log until there is space or it is purged.
 const BUFFER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Capacity of the set of already archived bodies. A body that recurs after this many others is stored twice until the
@@ -60,6 +60,8 @@ pub struct LogArchive {
     time: Timestamp,
     buffer: Vec<SavedEntry>,
     buffered_since: Option<Timestamp>,
+    /// Whether the buffer freezes slots. The log of their new group refers to bodies that only this archive saves.
+    has_departure: bool,
     bodies: Vec<(AccountId, BlobId)>,
     bytes: usize,
     saved: HashSet<HashPrefix>,
@@ -153,6 +155,7 @@ impl LogArchive {
             time,
             buffer: Vec::new(),
             buffered_since: None,
+            has_departure: false,
             bodies: Vec::new(),
             bytes: 0,
             saved: HashSet::new(),
@@ -231,6 +234,8 @@ impl LogArchive {
             // Accounts moved in from another group, with mail that no entry here references.
             self.moved_in = self.moved_in.max(at.index);
         }
+        self.has_departure |=
+            matches!(&entry.command, Command::Slots(slots) if matches!(slots.step, SlotStep::Freeze { .. }));
         // Bodies are stored in packs, deduplicated.
         entry.inline_blobs.clear();
         if let Subject::Account(account) = entry.subject {
@@ -255,13 +260,13 @@ impl LogArchive {
         self.buffer.is_empty()
     }
 
-    /// Returns whether the buffer is old or large enough to be written.
+    /// Returns whether the buffer is old or large enough to be written, or precedes a slot move.
     #[must_use]
     pub fn is_due(&self, now: Timestamp, after: Duration) -> bool {
         let has_waited = self
             .buffered_since
             .is_some_and(|since| since <= now.before(after));
-        has_waited || self.bytes >= BUFFER_BYTES_MAX / 2
+        has_waited || self.has_departure || self.bytes >= BUFFER_BYTES_MAX / 2
     }
 
     /// Writes the buffered entries. Returns the number of bytes written, once they are durable.
@@ -321,6 +326,7 @@ impl LogArchive {
         self.saved.extend(saved.map(|name| short(&name)));
         self.lacking_bodies += lacking.len() as u64;
         self.buffer.clear();
+        self.has_departure = false;
         self.buffered_since = None;
         self.written = self.taken;
         self.bytes = 0;

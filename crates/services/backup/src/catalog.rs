@@ -160,6 +160,17 @@ impl Catalog {
         runs
     }
 
+    /// Returns whether the entries that the group saves next can be applied to a run.
+    pub(crate) fn has_growing_log(&self, line: Timeline, run: &RunName) -> bool {
+        self.lines.last_key_value().is_some_and(|(newest, files)| {
+            let is_unsaved = files
+                .segments
+                .iter()
+                .all(|segment| segment.last.index <= run.from.index);
+            *newest == line && (is_unsaved || !self.log_after(line, run).is_empty())
+        })
+    }
+
     /// Returns the log files that follow a run; none if they have been pruned.
     pub(crate) fn log_after(&self, line: Timeline, run: &RunName) -> Vec<SegmentName> {
         let segments = self

@@ -17,6 +17,7 @@ use crate::handover::{Cut, Handover};
 use crate::inference::GroupCount;
 use crate::reader::GroupReader;
 use crate::repository::{GroupFiles, Repository};
+use crate::sources::{Departure, Shortfall, SourceGroups};
 use crate::state::{Accounts, GroupState, StateQuery};
 
 /// Maximum number of groups in a cluster.
@@ -31,6 +32,8 @@ pub struct Coverage {
     pub groups: Vec<GroupId>,
     /// Missing groups, uncovered slots, and the runs and log files that could not be read.
     pub damage: BTreeSet<Damage>,
+    /// Accounts that may be missing because a group's log ends before a move. A running cluster writes that log within seconds.
+    pub pending_moves: BTreeSet<Damage>,
     /// The first group that a backup without manifests could be missing undetectably.
     pub unchecked_groups: Option<Damage>,
     /// The time of each group's state.
@@ -41,6 +44,8 @@ pub struct Coverage {
     pub handovers: Vec<Handover>,
     /// For each slot that has moved, the newest claim to it.
     owners: HashMap<Slot, Claim>,
+    /// The slots that are restored from a handover whose source is known to have had them, with that source.
+    passed_on: BTreeMap<Slot, GroupId>,
     /// The slots that the groups have released.
     released: BTreeMap<Release, BTreeSet<Slot>>,
     /// The groups whose backup is known to lack nothing that they had saved by then.
@@ -53,6 +58,25 @@ struct Release {
     epoch: u64,
     from: GroupId,
     to: GroupId,
+}
+
+/// The search for a slot that no group owns, from its newest release to its oldest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SlotSearch {
+    /// The target of the newest release.
+    target: GroupId,
+    /// `None` if no source is asked, because the target's backup is damaged and may have had a newer state.
+    outcome: Option<SearchOutcome>,
+}
+
+/// What the backup of a source says about a slot that it is not known to have had.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SearchOutcome {
+    /// The source has had it from the beginning.
+    FirstOwner,
+    /// Its log has yet to be saved that far.
+    Pending,
+    Missing,
 }
 
 /// Groups are saved at different times, so two may claim a slot. The greater claim is the newer.
@@ -120,13 +144,13 @@ impl Repository {
             let accounts = Accounts::None;
             match reader.state(StateQuery { at, accounts }).await {
                 Ok(Some(state)) if state.name.is_complete => {
-                    coverage.add(*group, &state)?;
+                    coverage.add(*group, &state).await?;
                     coverage
                         .intact
                         .extend((has_manifest && !state.is_truncated).then_some(*group));
                 }
                 Ok(Some(state)) => {
-                    coverage.add(*group, &state)?;
+                    coverage.add(*group, &state).await?;
                     coverage
                         .damage
                         .insert(unsaved(&reader.files, "has no run of all accounts"));
@@ -177,61 +201,98 @@ impl Repository {
 
     /// Finds the last state of each slot that was released, and that no group owns.
     async fn cover_released(&self, coverage: &mut Coverage, at: Option<Timestamp>) -> Result<()> {
-        let mut handed_over = BTreeSet::new();
-        // By slot, the target of its newest release.
-        let mut uncovered = BTreeMap::new();
-        for (release, slots) in coverage.released.clone().into_iter().rev() {
-            let is_open = |slot: &Slot| !coverage.owners.contains_key(slot) && !handed_over.contains(slot);
-            let mut slots: BTreeSet<_> = slots.into_iter().filter(is_open).collect();
-            let is_newest = slots.iter().all(|slot| !uncovered.contains_key(slot));
+        let sources = Arc::new(SourceGroups::default());
+        let mut searches = BTreeMap::<Slot, SlotSearch>::new();
+        for (release, mut slots) in coverage.released.clone().into_iter().rev() {
+            slots
+                .retain(|slot| !coverage.owners.contains_key(slot) && !coverage.passed_on.contains_key(slot));
+            let is_newest = slots.iter().all(|slot| !searches.contains_key(slot));
             slots.retain(|slot| {
-                coverage
-                    .intact
-                    .contains(uncovered.entry(*slot).or_insert(release.to))
+                let search = searches.entry(*slot).or_insert(SlotSearch {
+                    target: release.to,
+                    outcome: None,
+                });
+                coverage.intact.contains(&search.target)
             });
             let Some(&slot) = slots.first() else { continue };
             let cut = Cut {
                 slot,
                 epoch: release.epoch,
             };
-            let reader = GroupReader::open(self.group(release.from)).await?;
-            let accounts = Accounts::None;
-            let Some(state) = reader.state_before(cut, StateQuery { at, accounts }).await? else {
+            let wanted = StateQuery {
+                at,
+                accounts: Accounts::None,
+            };
+            let Departure { state, shortfall } = sources
+                .departure(self.group(release.from), cut, &slots, wanted)
+                .await?;
+            for slot in slots.clone() {
+                let known = state.as_ref().map(|state| state.slot_state(slot)).transpose()?;
+                let outcome = match known {
+                    Some(Some(known)) if cut.is_ahead_of(Some(known)) => {
+                        coverage.passed_on.insert(slot, release.from);
+                        continue;
+                    }
+                    // A header says nothing about a slot that has yet to arrive, as about one that the group began with. So the
+                    // search goes on, and of all such sources only the first owner has accounts in it.
+                    Some(None) if !coverage.had_arrived_before(release, slot) => SearchOutcome::FirstOwner,
+                    _ if shortfall == Some(Shortfall::Pending) => SearchOutcome::Pending,
+                    _ => SearchOutcome::Missing,
+                };
+                if known != Some(None) {
+                    slots.remove(&slot);
+                }
+                // The oldest release decides, unless an even older one may be hidden: a header has only the last one of a slot.
+                let search = searches
+                    .get_mut(&slot)
+                    .expect("invariant: each slot has been entered");
+                if (search.outcome, outcome) != (Some(SearchOutcome::Pending), SearchOutcome::FirstOwner) {
+                    search.outcome = Some(outcome);
+                }
+            }
+            let Some(mut state) = state.filter(|_| !slots.is_empty()) else {
                 continue;
             };
-            // A header says nothing about a slot that has yet to arrive, as about one that the group began with.
-            slots.retain(|slot| match state.slot_state(*slot) {
-                Ok(None) => !coverage.has_moved_to(release.from, *slot),
-                known => known.is_ok_and(|known| cut.is_ahead_of(known)),
+            state.load_move_sources(&sources, slots.clone(), wanted).await?;
+            coverage.damage.extend(state.damage.iter().cloned());
+            coverage.pending_moves.extend(state.pending_moves());
+            coverage.handovers.push(Handover {
+                from: release.from,
+                to: release.to,
+                slots,
+                as_of: state.as_of(),
+                is_exact: is_newest && shortfall.is_none(),
+                cut,
+                sources: Arc::clone(&sources),
             });
-            if !slots.is_empty() {
-                handed_over.extend(slots.iter().copied());
-                coverage.damage.extend(state.damage.iter().cloned());
-                coverage.handovers.push(Handover {
-                    from: release.from,
-                    to: release.to,
-                    slots,
-                    as_of: state.as_of(),
-                    is_exact: is_newest && state.is_frozen(slot)?,
-                    cut,
-                });
-            }
         }
-        let mut counts = BTreeMap::<GroupId, usize>::new();
-        for (_, target) in uncovered
-            .into_iter()
-            .filter(|(slot, _)| !handed_over.contains(slot))
-        {
-            *counts.entry(target).or_default() += 1;
+        let passed_on = &coverage.passed_on;
+        coverage.handovers.retain_mut(|Handover { from, slots, .. }| {
+            slots.retain(|slot| passed_on.get(slot).is_none_or(|source| source == from));
+            !slots.is_empty()
+        });
+        searches.retain(|slot, _| !passed_on.contains_key(slot));
+        self.report_uncovered(coverage, searches.into_values());
+        Ok(())
+    }
+
+    fn report_uncovered(&self, coverage: &mut Coverage, searches: impl Iterator<Item = SlotSearch>) {
+        let mut counts = BTreeMap::<SlotSearch, usize>::new();
+        for search in searches {
+            *counts.entry(search).or_default() += 1;
         }
-        for (target, slots) in counts {
+        for (SlotSearch { target, outcome }, slots) in counts {
+            let reported = match outcome {
+                Some(SearchOutcome::FirstOwner) => continue,
+                Some(SearchOutcome::Pending) => &mut coverage.pending_moves,
+                Some(SearchOutcome::Missing) | None => &mut coverage.damage,
+            };
             let detail = format!(
                 "the backup of this group lacks the accounts of {} that had moved to it",
                 counted(slots, "slot")
             );
-            coverage.damage.insert(self.group(target).damage("lines", detail));
+            reported.insert(self.group(target).damage("lines", detail));
         }
-        Ok(())
     }
 }
 
@@ -239,21 +300,20 @@ impl Coverage {
     /// Returns whether another group has a newer state of a slot than this one.
     #[must_use]
     pub fn is_superseded(&self, group: GroupId, slot: Slot) -> bool {
-        self.owners.get(&slot).is_some_and(|claim| claim.group != group) || self.handover_of(slot).is_some()
+        self.owners.get(&slot).is_some_and(|claim| claim.group != group) || self.passed_on.contains_key(&slot)
     }
 
-    pub(crate) fn handover_of(&self, slot: Slot) -> Option<&Handover> {
-        self.handovers
-            .iter()
-            .find(|handover| handover.slots.contains(&slot))
-    }
-
-    fn add(&mut self, group: GroupId, state: &GroupState) -> Result<()> {
+    async fn add(&mut self, group: GroupId, state: &GroupState) -> Result<()> {
         self.groups.push(group);
         self.as_of.insert(group, state.as_of());
         self.accounts += state.run.accounts.len() as u64;
         self.damage.extend(state.damage.iter().cloned());
-        for (slot, slot_state) in state.slot_states()? {
+        self.pending_moves.extend(state.pending_moves());
+        for (slot, mut slot_state) in state.slot_states()? {
+            // A slot can be on its way back before the group that has it has saved its arrival.
+            if let SlotState::Arriving { from, .. } = slot_state {
+                slot_state = state.last_release(slot, from).await?.unwrap_or(slot_state);
+            }
             let (moving, has_ended) = match slot_state {
                 SlotState::Owned { ended, .. } => (ended, true),
                 SlotState::Frozen { move_id: moving, .. } => (moving, false),
@@ -281,9 +341,10 @@ impl Coverage {
         Ok(())
     }
 
-    fn has_moved_to(&self, group: GroupId, slot: Slot) -> bool {
-        let mut releases = self.released.iter();
-        releases.any(|(release, slots)| release.to == group && slots.contains(&slot))
+    /// Returns whether another group is known to have given a slot to the source of a release.
+    fn had_arrived_before(&self, release: Release, slot: Slot) -> bool {
+        let mut earlier = self.released.range(..release);
+        earlier.any(|(earlier, slots)| earlier.to == release.from && slots.contains(&slot))
     }
 }
 

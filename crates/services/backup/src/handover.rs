@@ -1,27 +1,29 @@
 //! The accounts of a slot that has left one group, at a time for which the backup of its new group does not have them.
 //!
-//! The source had frozen the slot, so its state just before the release is the one with which the target began.
+//! The source had frozen the slot, so its state just before the release is the one with which the target began. That state may
+//! rest on an earlier move in turn. A [`GroupState`] has the sources of all those moves in one list, each of them once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mailstore::command::{Command, Entry, Subject};
 use mailstore::domain::Domain;
-use mailstore::slots::{InstallRows, MoveId, RowsCommand, SlotCommand, SlotState, SlotStep};
+use mailstore::slots::{InstallRows, MoveId, RowsCommand, SlotState, SlotStep};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Slot};
 use mailstore_engine::rows::{MemoryRows, into_chunks};
 use mailstore_engine::{apply_in_group, read};
 
-use crate::error::{Error, Result};
+use crate::error::{Damage, Error, Result};
+use crate::header::{Arrival, LoggedRelease};
 use crate::log::SavedEntry;
-use crate::reader::GroupReader;
-use crate::repository::Repository;
+use crate::repository::{GroupFiles, Repository};
+use crate::sources::{Departure, Shortfall, SourceGroups};
 use crate::state::{AccountState, Accounts, CLOCK_SKEW_MAX, GroupState, StateQuery};
 
 /// Slots that are restored from the group that has released them.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Handover {
     /// That group.
     pub from: GroupId,
@@ -34,6 +36,8 @@ pub struct Handover {
     /// Whether that is their state at the release, and not an earlier one.
     pub is_exact: bool,
     pub(crate) cut: Cut,
+    /// Shared by the handovers of one [`Coverage`](crate::Coverage).
+    pub(crate) sources: Arc<SourceGroups>,
 }
 
 /// Names the release of a slot.
@@ -44,20 +48,37 @@ pub(crate) struct Cut {
     pub(crate) epoch: u64,
 }
 
-/// The source of a move that has ended in a group since its run began, just before the release.
+/// Names a move. Those that a takeover undoes share their ID.
+pub(crate) type MoveKey = (MoveId, GroupId);
+
+/// The source of a move on which a state rests, just before the release.
 pub(crate) struct MoveSource {
-    arrival: SlotCommand,
-    /// The index of the entry with which the group took the slots.
-    owned_at: u64,
-    pub(crate) state: GroupState,
+    files: GroupFiles,
+    needs: Needs,
+    /// `None` if no readable run precedes the release.
+    pub(crate) state: Option<GroupState>,
+    pub(crate) shortfall: Option<Shortfall>,
+}
+
+/// What a state needs of a move's source.
+#[derive(Default)]
+struct Needs {
+    /// The slots whose domains and bodies it needs.
+    slots: BTreeSet<Slot>,
+    /// Those whose accounts it needs too, because their copy began before a run.
+    inherited: BTreeSet<Slot>,
 }
 
 impl Cut {
     pub(crate) fn is_release(self, saved: &SavedEntry) -> Result<bool> {
-        Ok(slot_command(saved)?.is_some_and(|command| {
-            command.slots.contains(self.slot)
-                && matches!(command.step, SlotStep::Release { epoch, .. } if epoch >= self.epoch)
-        }))
+        if saved.subject()? != Subject::Header {
+            return Ok(false);
+        }
+        let Command::Slots(command) = saved.entry()?.command else {
+            return Ok(false);
+        };
+        Ok(command.slots.contains(self.slot)
+            && matches!(command.step, SlotStep::Release { epoch, .. } if epoch >= self.epoch))
     }
 
     /// Returns whether a slot in this state has yet to be released.
@@ -77,106 +98,42 @@ impl Repository {
     /// # Errors
     /// [`Error::Unrestorable`] if it has been lost since, or when the destination does not respond.
     pub async fn handed_over(&self, handover: &Handover, at: Option<Timestamp>) -> Result<GroupState> {
-        let reader = GroupReader::open(self.group(handover.from)).await?;
-        let accounts = Accounts::All;
-        let state = reader
-            .state_before(handover.cut, StateQuery { at, accounts })
-            .await?;
-        let lost = || {
-            reader
-                .files
-                .damage("lines", "the state before a slot move is missing")
+        let Handover { sources, slots, .. } = handover;
+        let files = self.group(handover.from);
+        let wanted = StateQuery {
+            at,
+            accounts: Accounts::All,
         };
-        state.ok_or_else(|| Error::Unrestorable(vec![lost()]))
-    }
-}
-
-impl GroupReader {
-    /// Loads the last state of the group before a release, which had happened by the requested time. Where the log does not reach
-    /// the release, that is an earlier one. Returns `None` if no readable run precedes it.
-    pub(crate) fn state_before(
-        self: &Arc<Self>,
-        cut: Cut,
-        wanted: StateQuery,
-    ) -> BoxFuture<'_, Result<Option<GroupState>>> {
-        Box::pin(async move {
-            let mut runs = self.catalog.runs();
-            let latest = wanted
-                .at
-                .map_or(u64::MAX, |at| at.0.saturating_add(CLOCK_SKEW_MAX));
-            runs.retain(|(_, run)| run.is_complete && run.ended.0 <= latest);
-            // The release ends the log instead. The time of such an entry is that of its archiving, which may be later.
-            let wanted = StateQuery { at: None, ..wanted };
-            let mut found = None::<GroupState>;
-            let mut damage = BTreeSet::new();
-            for run in runs {
-                let state = match self.state_from(vec![run], wanted, Some(cut)).await {
-                    Ok(Some(state)) if cut.is_ahead_of(state.slot_state(cut.slot)?) => state,
-                    Ok(_) => continue,
-                    Err(Error::Unrestorable(files)) => {
-                        damage.extend(files);
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
-                // A run of version 0.4.0 lacks the accounts that it has reached only after their release.
-                let is_doubtful = found.is_none() && state.may_overlap_release();
-                if found.is_none() || state.is_frozen(cut.slot)? {
-                    found = Some(state);
-                }
-                if !is_doubtful {
-                    break;
-                }
-            }
-            if let Some(state) = &mut found {
-                if !state.is_frozen(cut.slot)? {
-                    state.damage.extend(damage);
-                }
-                state.load_move_sources().await?;
-            }
-            Ok(found)
-        })
+        let departure = sources
+            .departure(files.clone(), handover.cut, slots, wanted)
+            .await?;
+        let lost = || files.damage("lines", "the state before a slot move is missing");
+        let mut state = departure.state.ok_or_else(|| Error::Unrestorable(vec![lost()]))?;
+        state.load_move_sources(sources, slots.clone(), wanted).await?;
+        Ok(state)
     }
 }
 
 impl MoveSource {
+    /// Returns the accounts that the later runs and logs may lack.
     pub(crate) fn accounts(&self) -> impl Iterator<Item = AccountId> {
-        let accounts = self.state.accounts().into_iter();
-        accounts.filter(|id| self.arrival.slots.contains(id.slot()))
+        let state = self.state.iter().filter(|_| !self.needs.inherited.is_empty());
+        let accounts = state.flat_map(GroupState::accounts);
+        accounts.filter(|id| self.needs.inherited.contains(&id.slot()))
     }
 
-    pub(crate) fn domains(&self) -> Result<Vec<Domain>> {
-        let mut domains = self.state.domains()?;
-        domains.retain(|domain| self.arrival.slots.contains(domain.name.id().slot()));
-        Ok(domains)
+    /// Describes the accounts that are unknown because no run precedes the release.
+    pub(crate) fn missing_accounts(&self) -> Damage {
+        self.files.damage(
+            "lines",
+            "the accounts that have moved to another group are missing",
+        )
     }
 
-    fn account(&self, id: AccountId) -> BoxFuture<'_, Result<Option<AccountState>>> {
-        Box::pin(self.state.account(id))
-    }
-
-    /// Returns an entry that copies an account, so that its rows refer to the target's log.
-    fn installation(&self, id: AccountId, rows: &MemoryRows) -> Entry {
-        let rows = rows
-            .iter()
-            .map(|(key, value)| (key.to_vec().into(), value.clone()));
-        let piece = InstallRows {
-            move_id: self.arrival.move_id,
-            copy: 0,
-            source_index: 0,
-            piece: 0,
-            last: true,
-            rows: into_chunks(rows).concat(),
-            amends: None,
-        };
-        Entry {
-            subject: Subject::Account(id),
-            request: None,
-            time: Timestamp(0),
-            command: Command::Rows(RowsCommand::Install(piece)),
-            inline_blobs: Vec::new(),
-            policy: None,
-        }
+    /// Describes the changes that an account lacks because the log does not reach the release.
+    pub(crate) fn missing_log(&self) -> Damage {
+        self.files
+            .damage("lines", "the log before a slot move is missing")
     }
 }
 
@@ -191,105 +148,247 @@ impl GroupState {
         Ok(has_left && !self.is_truncated)
     }
 
-    fn may_overlap_release(&self) -> bool {
+    pub(crate) fn may_overlap_release(&self) -> bool {
         self.released
             .is_some_and(|released| released.0 <= self.name.ended.0.saturating_add(CLOCK_SKEW_MAX))
     }
 
-    /// Loads the sources of the slots that have arrived since the run began. The log has no settings of their domains, and lacks
-    /// the accounts that were copied before the run.
-    pub(crate) async fn load_move_sources(&mut self) -> Result<()> {
-        let mut arrivals = Vec::new();
-        for saved in self.entries_of(&Subject::Header) {
-            let arrival = slot_command(saved)?.filter(|command| command.step == SlotStep::Own);
-            arrivals.extend(arrival.map(|arrival| (arrival, saved.index)));
+    /// Returns whether the state has all that one from a newer run has in these slots, even if earlier moves cannot be read.
+    pub(crate) fn can_replace(&self, newer: &Self, slots: &BTreeSet<Slot>) -> bool {
+        let arrival_of = |slot: Slot| self.arrival_of(slot).filter(|_| slots.contains(&slot));
+        let mut domains = newer.run.domains.iter();
+        slots
+            .iter()
+            .filter_map(|slot| arrival_of(*slot))
+            .all(|arrival| !arrival.spans_run)
+            && domains.all(|domain| arrival_of(domain.name.id().slot()).is_none())
+    }
+
+    /// Returns the state before another release, without reading anything; `None` if that needs more of the log.
+    pub(crate) fn before(&self, cut: Cut) -> Option<Self> {
+        let mut state = self.share();
+        state.cut = Some(cut);
+        let is_cut =
+            |release: &&LoggedRelease| release.epoch >= cut.epoch && release.slots.contains(cut.slot);
+        if let Some(release) = self.header.releases.iter().find(is_cut) {
+            state.end = release.index;
+            state.released = Some(release.time);
+            state.as_of = release.frozen.max(self.name.ended);
+            // Any damage lies beyond the release.
+            state.damage.clear();
+            state.is_truncated = false;
+            state.after_gap = Arc::default();
+            return Some(state);
         }
-        for (arrival, owned_at) in arrivals {
-            let is_repeated = self.move_sources.iter().any(|known| known.arrival == arrival);
-            let Some((slot, from)) = self.origin_of(&arrival)?.filter(|_| !is_repeated) else {
-                continue;
-            };
-            let cut = Cut {
-                slot,
-                epoch: arrival.move_id.0,
-            };
-            let source = GroupReader::open(self.reader.files.sibling(from)).await?;
-            match source.state_before(cut, self.wanted).await? {
-                Some(state) => self.move_sources.push(MoveSource {
-                    arrival,
-                    owned_at,
-                    state,
-                }),
-                None if self.began_during(arrival.move_id, slot)? => {
-                    let detail = format!(
-                        "the accounts that moved to group {} are missing",
-                        self.reader.files.group().0
-                    );
-                    self.damage.insert(source.files.damage("lines", detail));
+        let is_in_gap = self.is_truncated && self.cut.is_some_and(|own| cut.epoch <= own.epoch);
+        (self.released.is_none() || self.cut == Some(cut) || is_in_gap).then_some(state)
+    }
+
+    /// Loads the sources of the moves that have brought these slots since the run began, and theirs in turn. The log has no settings
+    /// of their domains and none of their bodies, and lacks the accounts that were copied before the run.
+    pub(crate) fn load_move_sources<'a>(
+        &'a mut self,
+        sources: &'a SourceGroups,
+        mut slots: BTreeSet<Slot>,
+        wanted: StateQuery,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            sources.forget_after(wanted).await;
+            slots.retain(|slot| !matches!(wanted.accounts, Accounts::One(id) if id.slot() != *slot));
+            let mut open = BTreeMap::new();
+            let inherited = slots.clone();
+            self.add_needs(&Needs { slots, inherited }, &mut open)?;
+            // A source rests only on earlier moves, so all that is needed of the latest one is known.
+            while let Some(((move_id, from), needs)) = open.pop_last() {
+                let Some(&slot) = needs.slots.first() else {
+                    continue;
+                };
+                let cut = Cut {
+                    slot,
+                    epoch: move_id.0,
+                };
+                let files = self.reader.files.sibling(from);
+                let Departure { state, shortfall } = sources
+                    .departure(files.clone(), cut, &needs.slots, wanted)
+                    .await?;
+                if let Some(state) = &state {
+                    state.add_needs(&needs, &mut open)?;
                 }
-                None => {}
+                let move_source = MoveSource {
+                    files,
+                    needs,
+                    state,
+                    shortfall,
+                };
+                if move_source.state.is_none()
+                    && !move_source.needs.inherited.is_empty()
+                    && shortfall != Some(Shortfall::Pending)
+                {
+                    self.damage.insert(move_source.missing_accounts());
+                }
+                let repeated = self.move_sources.insert((move_id, from), move_source);
+                debug_assert!(repeated.is_none(), "move {} is loaded twice", move_id.0);
+            }
+            Ok(())
+        })
+    }
+
+    /// Passes on what is needed of this state to the moves that have brought the slots.
+    fn add_needs(&self, needs: &Needs, open: &mut BTreeMap<MoveKey, Needs>) -> Result<()> {
+        for &slot in &needs.slots {
+            if let Some(arrival) = self.arrival_of(slot)
+                && self.serves(slot)?
+            {
+                let earlier = open.entry((arrival.move_id, arrival.from)).or_default();
+                earlier.slots.insert(slot);
+                if arrival.spans_run && needs.inherited.contains(&slot) {
+                    earlier.inherited.insert(slot);
+                }
             }
         }
         Ok(())
     }
 
-    /// Returns a wanted slot of an arrival that is still here, and the other group from which it has come.
-    fn origin_of(&self, arrival: &SlotCommand) -> Result<Option<(Slot, GroupId)>> {
-        // This also ends the search for the sources of earlier moves.
-        if self.cut.is_some_and(|cut| arrival.move_id.0 >= cut.epoch) {
-            return Ok(None);
-        }
-        for slot in arrival.slots.iter() {
-            if !matches!(self.wanted.accounts, Accounts::One(id) if id.slot() != slot)
-                && let Some(SlotState::Owned { from: Some(from), .. }) = self.slot_state(slot)?
-                && from != self.reader.files.group()
-            {
-                return Ok(Some((slot, from)));
+    /// Returns the last move since the run began that has brought a slot from another group.
+    fn arrival_of(&self, slot: Slot) -> Option<Arrival> {
+        let arrival = self.header.arrival_before(slot, self.end)?;
+        let is_earlier = self.cut.is_none_or(|cut| arrival.move_id.0 < cut.epoch);
+        (is_earlier && arrival.from != self.reader.files.group()).then_some(arrival)
+    }
+
+    /// Returns the moves by which a slot has come here, the latest first.
+    pub(crate) fn lineage(&self, slot: Slot) -> impl Iterator<Item = (Arrival, &MoveSource)> {
+        let source_of = move |state: &Self| {
+            let arrival = state.arrival_of(slot)?;
+            Some((arrival, self.move_sources.get(&(arrival.move_id, arrival.from))?))
+        };
+        std::iter::successors(source_of(self), move |(_, later)| {
+            source_of(later.state.as_ref()?)
+        })
+    }
+
+    /// Describes the moves whose accounts may be unknown until their source saves its log.
+    pub(crate) fn pending_moves(&self) -> impl Iterator<Item = Damage> {
+        let pending = self.move_sources.values().filter(|move_source| {
+            move_source.shortfall == Some(Shortfall::Pending) && !move_source.needs.inherited.is_empty()
+        });
+        let detail =
+            "the log ends before a slot move, so accounts that have moved to another group may be missing";
+        pending.map(move |move_source| move_source.files.damage("lines", detail))
+    }
+
+    /// Returns the domains that have come with their slots.
+    pub(crate) fn inherited_domains(&self) -> Result<Vec<Domain>> {
+        let mut domains = BTreeMap::<Slot, Vec<Domain>>::new();
+        for MoveSource { needs, state, .. } in self.move_sources.values() {
+            let Some(state) = state else { continue };
+            let earlier = needs
+                .slots
+                .iter()
+                .filter_map(|slot| domains.remove(slot))
+                .flatten();
+            for domain in state.domains_after(earlier.collect())? {
+                let slot = domain.name.id().slot();
+                if needs.slots.contains(&slot) {
+                    domains.entry(slot).or_default().push(domain);
+                }
             }
         }
-        Ok(None)
+        Ok(domains.into_values().flatten().collect())
     }
 
-    /// Returns whether a move was copying a slot to the group when the run began.
-    fn began_during(&self, moving: MoveId, slot: Slot) -> Result<bool> {
-        let state = read::slot_state(&self.header, slot)?;
-        Ok(matches!(state, Some(SlotState::Arriving { move_id, .. }) if move_id == moving))
-    }
-
-    pub(crate) fn move_source_of(&self, id: AccountId) -> Option<&MoveSource> {
-        let mut newest_first = self.move_sources.iter().rev();
-        newest_first.find(|move_source| move_source.arrival.slots.contains(id.slot()))
+    /// Returns the other groups whose packs may alone have the bodies of moved accounts, the likeliest first.
+    pub(crate) async fn origins(&self) -> Result<Vec<GroupId>> {
+        let mut groups: Vec<_> = self.move_sources.keys().rev().map(|(_, from)| *from).collect();
+        for (_, state) in self.slot_states()? {
+            if let SlotState::Owned { from: Some(from), .. } = state {
+                groups.push(from);
+            }
+        }
+        // Such a source cannot say where it had the slots from.
+        if self
+            .move_sources
+            .values()
+            .any(|move_source| move_source.shortfall.is_some())
+        {
+            groups.extend(self.reader.files.all_groups().await?);
+        }
+        let mut seen = BTreeSet::new();
+        groups.retain(|group| seen.insert(*group));
+        Ok(groups)
     }
 
     /// Returns an account whose copy began before the run, and that the run lacks. Its rows are empty if it has been purged since.
     pub(crate) async fn inherited_account(&self, id: AccountId) -> Result<Option<AccountState>> {
-        let Some(move_source) = self.move_source_of(id).filter(|_| self.saved(id).is_none()) else {
-            return Ok(None);
-        };
-        if !self.began_during(move_source.arrival.move_id, id.slot())? || self.has_whole_copy(id)? {
-            return Ok(None);
+        let mut moves = Vec::new();
+        let mut first = self;
+        for (arrival, move_source) in self.lineage(id.slot()) {
+            let Some(source) = &move_source.state else { break };
+            if !arrival.spans_run || first.saved(id).is_some() || first.has_whole_copy(id)? {
+                break;
+            }
+            moves.push((first, arrival, move_source, source));
+            first = source;
         }
-        let Some(mut found) = move_source.account(id).await? else {
-            return Ok(None);
-        };
-        found.group = self.reader.files.group();
-        found.damage.extend(self.damage.iter().cloned());
-        if !move_source.state.is_frozen(id.slot())? {
-            // The later entries cannot be applied: their UIDs may refer to other messages.
-            let detail = "the log before a slot move is missing";
-            found
-                .damage
-                .insert(move_source.state.reader.files.damage("lines", detail));
-            found.is_truncated = true;
-            return Ok(Some(found));
+        let mut found = None::<AccountState>;
+        // The first source that lacks changes. No later entry can be applied: its UIDs may refer to other messages.
+        let mut incomplete = None;
+        for (target, arrival, move_source, source) in moves.into_iter().rev() {
+            if found.is_none() {
+                found = source.own_account(id).await?;
+            }
+            let Some(found) = &mut found else { continue };
+            found.group = target.reader.files.group();
+            found.damage.extend(target.damage.iter().cloned());
+            found.is_truncated |= target.is_truncated;
+            incomplete = incomplete.or(move_source.shortfall.map(|_| move_source));
+            match incomplete {
+                None => target.continue_account(id, arrival, found)?,
+                // The account is as old as the end of a log, like any other.
+                Some(source)
+                    if source.shortfall == Some(Shortfall::Pending) && !target.has_changes(id, arrival) => {}
+                Some(source) => {
+                    found.damage.insert(source.missing_log());
+                    found.is_truncated = true;
+                }
+            }
         }
+        Ok(found)
+    }
+
+    /// Installs an account as it has arrived, so that its rows refer to this log, and applies the later entries.
+    fn continue_account(&self, id: AccountId, arrival: Arrival, found: &mut AccountState) -> Result<()> {
+        let copied = found
+            .rows
+            .iter()
+            .map(|(key, value)| (key.to_vec().into(), value.clone()));
+        let piece = InstallRows {
+            move_id: arrival.move_id,
+            copy: 0,
+            source_index: 0,
+            piece: 0,
+            last: true,
+            rows: into_chunks(copied).concat(),
+            amends: None,
+        };
+        let install = Entry {
+            subject: Subject::Account(id),
+            request: None,
+            time: Timestamp(0),
+            command: Command::Rows(RowsCommand::Install(piece)),
+            inline_blobs: Vec::new(),
+            policy: None,
+        };
         let mut rows = MemoryRows::new();
-        let install = move_source.installation(id, &found.rows);
-        apply_in_group(&self.header, &mut rows, move_source.owned_at - 1, &install)?;
+        apply_in_group(&self.header.at_start(), &mut rows, arrival.index - 1, &install)?;
         (found.rows, found.added) = self.replay(id, rows, u64::MAX)?;
         found.as_of = self.as_of();
-        found.is_truncated |= self.is_truncated;
-        Ok(Some(found))
+        Ok(())
+    }
+
+    fn has_changes(&self, id: AccountId, since: Arrival) -> bool {
+        self.entries_of(&Subject::Account(id))
+            .any(|saved| saved.index > since.index)
     }
 
     fn has_whole_copy(&self, id: AccountId) -> Result<bool> {
@@ -303,14 +402,35 @@ impl GroupState {
         }
         Ok(false)
     }
-}
 
-fn slot_command(saved: &SavedEntry) -> Result<Option<SlotCommand>> {
-    if saved.subject()? != Subject::Header {
-        return Ok(None);
+    /// Returns the state in which a slot that is arriving from a group had last left this one, if it had ever been here.
+    pub(crate) async fn last_release(&self, slot: Slot, holder: GroupId) -> Result<Option<SlotState>> {
+        let mut current = Some(self);
+        while let Some(state) = current {
+            if state.serves(slot)? {
+                // The log ends before the release, so only the earliest epoch that it can have had is known.
+
+                let epoch = match state.slot_state(slot)? {
+                    Some(SlotState::Owned { ended, .. }) => ended.0 + 1,
+                    Some(SlotState::Frozen { move_id, .. }) => move_id.0,
+                    None if state.run.has_slot(slot) => 1,
+                    None | Some(SlotState::Arriving { .. } | SlotState::Released { .. }) => break,
+                };
+                return Ok(Some(SlotState::Released {
+                    move_id: MoveId(epoch),
+                    epoch,
+                    to: Some(holder),
+                }));
+            }
+            match state.header.after_last_release(slot)? {
+                Some(SlotState::Arriving { .. }) => current = state.fallback().await?,
+                known => return Ok(known.filter(|known| matches!(known, SlotState::Released { .. }))),
+            }
+        }
+        Ok(None)
     }
-    let Command::Slots(command) = saved.entry()?.command else {
-        return Ok(None);
-    };
-    Ok(Some(command))
+
+    pub(crate) fn serves(&self, slot: Slot) -> Result<bool> {
+        Ok(read::check_slot(&self.header.before(self.end), slot)?.is_ok())
+    }
 }

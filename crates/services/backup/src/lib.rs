@@ -19,6 +19,7 @@ mod compute;
 mod coverage;
 mod error;
 mod handover;
+mod header;
 mod inference;
 mod items;
 mod log;
@@ -39,6 +40,7 @@ mod rows;
 mod run;
 mod save;
 mod source;
+mod sources;
 mod state;
 #[cfg(test)]
 mod tests;

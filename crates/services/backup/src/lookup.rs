@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use mailstore::AccountId;
 use mailstore::account::AccountState::Removed;
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::Domain;
 use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
+use mailstore::{AccountId, Slot};
 use mailstore_engine::read;
 
 use crate::error::{Error, Result};
+use crate::header::HeaderLog;
 use crate::names::{RunName, Timeline};
 use crate::reader::GroupReader;
 use crate::repository::{GroupFiles, REQUESTS_MAX, Repository};
@@ -51,6 +52,21 @@ impl GroupFiles {
             .state(StateQuery { at, accounts })
             .await?;
         state.map_or(Ok(Vec::new()), |state| state.domains())
+    }
+
+    /// Returns the state of every slot that a move had touched when the last complete run began. With an account, the runs of
+    /// single accounts count too.
+    ///
+    /// # Errors
+    /// When that run is damaged, or the destination does not respond.
+    pub async fn slots_of_last_run(&self, account: Option<AccountId>) -> Result<Vec<(Slot, SlotState)>> {
+        let runs = self.catalog().await?.runs().into_iter();
+        let runs = runs.filter(|(_, run)| run.is_complete || account.is_some());
+        let Some((line, name)) = runs.max_by_key(|(line, run)| (*line, run.from.index)) else {
+            return Ok(Vec::new());
+        };
+        let header = HeaderLog::of(&self.run(line, &name).await?.header);
+        Ok(read::slot_states(&header.at_start())?)
     }
 }
 
@@ -113,7 +129,7 @@ impl Repository {
             {
                 is_released |= matches!(
                     state.slot_state(id.slot())?,
-                    Some(SlotState::Released { to: Some(_), .. })
+                    Some(SlotState::Released { to: Some(_), .. } | SlotState::Arriving { .. })
                 );
                 if let Some(found) = state.account(id).await?
                     && newest.as_ref().is_none_or(|newest| newest.0.as_of < found.as_of)
@@ -134,11 +150,17 @@ impl Repository {
         at: Option<Timestamp>,
     ) -> Result<Option<(AccountState, GroupState)>> {
         let coverage = self.coverage(at, None).await?;
-        let Some(handover) = coverage.handover_of(id.slot()) else {
-            return Ok(None);
-        };
-        let state = self.handed_over(handover, at).await?;
-        Ok(state.account(id).await?.map(|found| (found, state)))
+        for handover in coverage
+            .handovers
+            .iter()
+            .filter(|handover| handover.slots.contains(&id.slot()))
+        {
+            let state = self.handed_over(handover, at).await?;
+            if let Some(found) = state.account(id).await? {
+                return Ok(Some((found, state)));
+            }
+        }
+        Ok(None)
     }
 
     async fn account_last_seen(
@@ -235,11 +257,15 @@ impl Repository {
 /// Returns when the log after a run gave a login address to which account.
 fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
     let mut found = Vec::new();
-    for move_source in &state.move_sources {
-        found.extend(assignments(&move_source.state, address)?);
-    }
     for id in state.accounts() {
-        for saved in state.entries_of(&Subject::Account(id)) {
+        let earlier = state
+            .lineage(id.slot())
+            .filter_map(|(_, source)| source.state.as_ref());
+        let subject = Subject::Account(id);
+        for saved in earlier
+            .chain([state])
+            .flat_map(|state| state.entries_of(&subject))
+        {
             let assigned = match saved.entry()?.command {
                 Command::Account(AccountCommand::Create(new)) => new.address,
                 Command::Account(AccountCommand::SetAddress(new)) => new,

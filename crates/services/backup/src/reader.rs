@@ -16,11 +16,14 @@ use crate::items::ItemReader;
 use crate::names::{self, RunName, Timeline};
 use crate::pack::{Index, PackIndex};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX};
+use crate::sources::SourceGroups;
 
 /// A group's catalog as it was when the reader was opened. Pack indexes are read on first use.
 pub(crate) struct GroupReader {
     pub(crate) files: GroupFiles,
     pub(crate) catalog: Catalog,
+    /// Their catalogs are read after this one, so they are at least as new.
+    pub(crate) sources: SourceGroups,
     packs: OnceCell<Packs>,
     missing_packs: OnceCell<Vec<Damage>>,
 }
@@ -41,6 +44,7 @@ impl GroupReader {
         Arc::new(Self {
             catalog,
             files,
+            sources: SourceGroups::default(),
             packs: OnceCell::new(),
             missing_packs: OnceCell::new(),
         })

@@ -339,6 +339,11 @@ impl GroupFiles {
         self.repository.group(group)
     }
 
+    /// Returns the groups of the same cluster that have files.
+    pub(crate) async fn all_groups(&self) -> Result<Vec<GroupId>> {
+        self.repository.groups().await
+    }
+
     pub(crate) fn manifest_lock(&self) -> &Mutex<()> {
         &self.repository.manifest_locks[self.group.0 as usize % MANIFEST_LOCKS]
     }

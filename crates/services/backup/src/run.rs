@@ -1,11 +1,14 @@
 //! The record of a backup run: its accounts and the items that hold their rows. It is written last, so an interrupted
 //! run has none.
 
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, BlobId, codec};
+use mailstore::{AccountId, BlobId, Slot, codec};
 use packs::file::{self, FileId, FileWriter, Kind, new_id};
 use prost::Message;
 
@@ -86,6 +89,8 @@ pub struct Run {
     /// See [`Source::api_token_names`](crate::Source::api_token_names).
     pub(crate) api_token_names: Vec<String>,
     pub(crate) writer: Option<WriterId>,
+    /// The slots of the accounts, from the first use on. Only a run that has been read is asked for them.
+    pub(crate) slots: OnceLock<BTreeSet<Slot>>,
 }
 
 /// An account in a run.
@@ -114,6 +119,14 @@ impl Run {
     pub fn account(&self, id: AccountId) -> Option<&SavedAccount> {
         let position = self.accounts.binary_search_by_key(&id, |account| account.id);
         position.ok().and_then(|position| self.accounts.get(position))
+    }
+
+    /// Returns whether the run has an account in a slot.
+    pub(crate) fn has_slot(&self, slot: Slot) -> bool {
+        let slots = self
+            .slots
+            .get_or_init(|| self.accounts.iter().map(|account| account.id.slot()).collect());
+        slots.contains(&slot)
     }
 
     fn encode(&self, mut file: FileWriter) -> Bytes {
@@ -157,6 +170,7 @@ impl Run {
                 .collect::<Option<_>>()?,
             api_token_names: head.api_token_names,
             writer: head.writer.map(WriterId),
+            slots: OnceLock::new(),
         };
         for frame in frames {
             for account in WireAccounts::decode(frame).ok()?.accounts {

@@ -11,13 +11,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::account::AccountState;
-use mailstore::command::Subject;
-use mailstore::slots::SlotState;
-use mailstore::{AccountId, BlobId, Slot, StoreError};
+use mailstore::command::{Command, Subject};
+use mailstore::slots::SlotStep;
+use mailstore::{AccountId, BlobId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, Rows};
 use packs::file::new_id;
 
+use crate::archive::READ_BYTES;
 use crate::error::Result;
 use crate::items::{PackWriter, Written};
 use crate::names::{Position, RunName, Timeline};
@@ -120,7 +121,7 @@ impl GroupFiles {
                 continue;
             }
             let (now, later_header) = starting_point(source).await?;
-            if released_slots(&later_header)? != released_slots(&header)? {
+            if later_header != header && may_have_released(source, from, now).await? {
                 // The run lacks the accounts that had left when it reached them, but its header claims their slots.
                 tracing::info!(
                     group = self.group().0,
@@ -205,20 +206,24 @@ async fn starting_point(source: &dyn Source) -> Result<(Position, WireRows)> {
     }
 }
 
-/// Returns the slots that have moved to other groups, each with the epoch of its release.
-fn released_slots(header: &WireRows) -> Result<Vec<(Slot, u64)>> {
-    let mut rows = MemoryRows::new();
-    header.clone().add_to(&mut rows);
-    let released = read::slot_states(&rows)?.into_iter().filter_map(|(slot, state)| {
-        let SlotState::Released {
-            epoch, to: Some(_), ..
-        } = state
-        else {
-            return None;
+/// Returns whether a slot may have left between two positions. The headers at both cannot tell, because it may have come back.
+async fn may_have_released(source: &dyn Source, mut after: Position, until: Position) -> Result<bool> {
+    while after.index < until.index {
+        let entries = source.entries(after, READ_BYTES).await?.unwrap_or_default();
+        // Without entries, the log has been purged.
+        let Some(last) = entries.last() else {
+            return Ok(true);
         };
-        Some((slot, epoch))
-    });
-    Ok(released.collect())
+        after = last.at;
+        let mut commands = entries
+            .iter()
+            .flat_map(|committed| &committed.entry)
+            .map(|entry| &entry.command);
+        if commands.any(|command| matches!(command, Command::Slots(slots) if matches!(slots.step, SlotStep::Release { .. }))) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl Saver<'_> {

@@ -14,15 +14,16 @@ use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, Slot};
 use mailstore_engine::rows::MemoryRows;
-use mailstore_engine::{apply, apply_in_group, read};
+use mailstore_engine::{apply_in_group, read};
 use prost::Message;
 use tokio::sync::OnceCell;
 
 use crate::error::{Damage, Error, Result};
-use crate::handover::{Cut, MoveSource};
+use crate::handover::{Cut, MoveKey, MoveSource};
+use crate::header::HeaderLog;
 use crate::log::{self, SavedEntry};
 use crate::names::{RunName, Timeline};
-use crate::reader::{GroupReader, Packs};
+use crate::reader::GroupReader;
 use crate::repository::REQUESTS_MAX;
 use crate::rows::WireRows;
 use crate::run::{self, Run, SavedAccount};
@@ -60,31 +61,31 @@ pub struct GroupState {
     /// The release before which the log is to end, and its time if the log has it.
     pub(crate) cut: Option<Cut>,
     pub(crate) released: Option<Timestamp>,
+    /// The index of the first entry that does not count. States that share a log end at different releases.
+    pub(crate) end: u64,
     /// The former states of the slots that have arrived since the run began.
-    pub(crate) move_sources: Vec<MoveSource>,
+    pub(crate) move_sources: BTreeMap<MoveKey, MoveSource>,
     pub(crate) line: Timeline,
     pub(crate) name: RunName,
-    pub(crate) run: Run,
+    pub(crate) run: Arc<Run>,
     /// Accounts that were backed up individually after the run, and when.
     newer: BTreeMap<AccountId, (Timestamp, SavedAccount)>,
-    /// The header at the start of the run, and at the requested time.
-    pub(crate) header: MemoryRows,
-    final_header: MemoryRows,
-    entries: BTreeMap<Subject, Vec<SavedEntry>>,
+    pub(crate) header: Arc<HeaderLog>,
+    entries: Arc<BTreeMap<Subject, Vec<SavedEntry>>>,
     /// A summary of the entries after a gap in the log. They cannot be applied: their UIDs may refer to other messages.
-    after_gap: BTreeMap<AccountId, AfterGap>,
-    as_of: Timestamp,
+    pub(crate) after_gap: Arc<BTreeMap<AccountId, AfterGap>>,
+    pub(crate) as_of: Timestamp,
     pub(crate) damage: BTreeSet<Damage>,
     /// Whether damage keeps the state from reaching the requested time.
     pub(crate) is_truncated: bool,
     /// The same state built from the previous run, for accounts whose rows are lost.
     fallback: OnceCell<Option<Box<GroupState>>>,
-    /// The packs of groups from which slots have moved here. They alone hold the moved bodies until the next run.
-    origins: OnceCell<Vec<Packs>>,
+    /// See [`Self::origins`].
+    origins: OnceCell<Vec<GroupId>>,
 }
 
-#[derive(Default)]
-struct AfterGap {
+#[derive(Clone, Default)]
+pub(crate) struct AfterGap {
     created_as: Option<Address>,
     messages: u64,
 }
@@ -120,7 +121,8 @@ impl GroupReader {
         runs.sort_by_key(|(_, run)| !run.is_complete);
         let mut state = self.state_from(runs, wanted, None).await?;
         if let Some(state) = &mut state {
-            state.load_move_sources().await?;
+            let slots = state.header.arrived_slots().collect();
+            state.load_move_sources(&self.sources, slots, wanted).await?;
         }
         Ok(state)
     }
@@ -161,22 +163,21 @@ impl GroupReader {
             };
         };
         newer.retain(|id, (_, newer)| run.account(*id).is_none_or(|saved| saved.index < newer.index));
-        let mut header = MemoryRows::new();
-        run.header.clone().add_to(&mut header);
+        let mut header = HeaderLog::of(&run.header);
         let mut state = GroupState {
             reader: Arc::clone(self),
             wanted,
             cut,
             released: None,
-            move_sources: Vec::new(),
+            end: u64::MAX,
+            move_sources: BTreeMap::new(),
             line,
             name,
-            run,
+            run: Arc::new(run),
             newer,
-            final_header: header.clone(),
-            header,
-            entries: BTreeMap::new(),
-            after_gap: BTreeMap::new(),
+            header: Arc::default(),
+            entries: Arc::default(),
+            after_gap: Arc::default(),
             as_of: name.ended,
             damage,
             is_truncated: false,
@@ -185,15 +186,32 @@ impl GroupReader {
         };
         let reached = state.load_entries().await?;
         state.is_truncated |= reached < needed;
-        let steps = state.entries_of(&Subject::Header).cloned().collect::<Vec<_>>();
-        for step in steps {
-            apply(&mut state.final_header, step.index, &step.entry()?)?;
+        for step in state.entries_of(&Subject::Header) {
+            header.apply(step)?;
         }
+        state.header = Arc::new(header);
         Ok(Some(state))
     }
 }
 
 impl GroupState {
+    /// Returns the same state without its move sources. The run and the log are not copied.
+    pub(crate) fn share(&self) -> Self {
+        Self {
+            reader: Arc::clone(&self.reader),
+            move_sources: BTreeMap::new(),
+            run: Arc::clone(&self.run),
+            newer: self.newer.clone(),
+            header: Arc::clone(&self.header),
+            entries: Arc::clone(&self.entries),
+            after_gap: Arc::clone(&self.after_gap),
+            damage: self.damage.clone(),
+            fallback: OnceCell::new(),
+            origins: OnceCell::new(),
+            ..*self
+        }
+    }
+
     /// Reads the log up to the requested time. Returns the index up to which it has no gap.
     async fn load_entries(&mut self) -> Result<u64> {
         let reader = Arc::clone(&self.reader);
@@ -269,11 +287,14 @@ impl GroupState {
             }
         };
         if is_contiguous {
-            self.entries.entry(subject).or_default().push(entry);
+            Arc::make_mut(&mut self.entries)
+                .entry(subject)
+                .or_default()
+                .push(entry);
         } else if let Some(id) = account.filter(|_| is_in_time)
             && self.saved(id).is_none_or(|saved| saved.index < entry.index)
         {
-            let after_gap = self.after_gap.entry(id).or_default();
+            let after_gap = Arc::make_mut(&mut self.after_gap).entry(id).or_default();
             match entry.entry()?.command.without_context() {
                 Command::Account(AccountCommand::Create(new)) => {
                     after_gap.created_as = Some(new.address.clone())
@@ -296,7 +317,7 @@ impl GroupState {
             Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
         });
         let others = self.newer.keys().chain(self.after_gap.keys()).copied();
-        let inherited = self.move_sources.iter().flat_map(MoveSource::accounts);
+        let inherited = self.move_sources.values().flat_map(MoveSource::accounts);
         let all: BTreeSet<_> = listed.chain(changed).chain(others).chain(inherited).collect();
         all.into_iter().collect()
     }
@@ -306,14 +327,15 @@ impl GroupState {
     /// # Errors
     /// If an entry cannot be decoded.
     pub fn domains(&self) -> Result<Vec<Domain>> {
-        let mut saved = Vec::new();
-        for move_source in &self.move_sources {
-            saved.extend(move_source.domains()?);
-        }
-        let mut domains: BTreeMap<_, _> = saved
-            .iter()
-            .chain(&self.run.domains)
-            .map(|domain| (Subject::Domain(domain.name.id()), domain.clone()))
+        self.domains_after(self.inherited_domains()?)
+    }
+
+    /// Applies the run and the log to the domains that have come from other groups.
+    pub(crate) fn domains_after(&self, inherited: Vec<Domain>) -> Result<Vec<Domain>> {
+        let mut domains: BTreeMap<_, _> = inherited
+            .into_iter()
+            .chain(self.run.domains.iter().cloned())
+            .map(|domain| (Subject::Domain(domain.name.id()), domain))
             .collect();
         for subject in self
             .entries
@@ -363,7 +385,10 @@ impl GroupState {
     #[must_use]
     pub fn address_of(&self, id: AccountId) -> Option<&Address> {
         let created_as = || self.after_gap.get(&id)?.created_as.as_ref();
-        let inherited = || self.move_source_of(id)?.state.address_of(id);
+        let inherited = || {
+            self.lineage(id.slot())
+                .find_map(|(_, source)| source.state.as_ref()?.address_of(id))
+        };
         self.saved(id)
             .map(|saved| &saved.address)
             .or_else(created_as)
@@ -405,7 +430,7 @@ impl GroupState {
     /// # Errors
     /// If its header cannot be decoded.
     pub fn slot_state(&self, slot: Slot) -> Result<Option<SlotState>> {
-        Ok(read::slot_state(&self.final_header, slot)?)
+        Ok(read::slot_state(&self.header.before(self.end), slot)?)
     }
 
     /// Returns the time of the last included change.
@@ -419,11 +444,18 @@ impl GroupState {
     /// # Errors
     /// [`Error::Unrestorable`] if nothing is left of it, or when the destination does not respond.
     pub async fn account(&self, id: AccountId) -> Result<Option<AccountState>> {
-        if read::check_slot(&self.final_header, id.slot())?.is_err() {
-            return Ok(None);
-        }
-        if let Some(inherited) = self.inherited_account(id).await? {
+        if self.serves(id.slot())?
+            && let Some(inherited) = self.inherited_account(id).await?
+        {
             return Ok(read::account(&inherited.rows)?.map(|_| inherited));
+        }
+        self.own_account(id).await
+    }
+
+    /// Returns an account from the runs and the log of this group alone.
+    pub(crate) async fn own_account(&self, id: AccountId) -> Result<Option<AccountState>> {
+        if !self.serves(id.slot())? {
+            return Ok(None);
         }
         let mut damage = BTreeSet::new();
         let mut current = Some(self);
@@ -546,7 +578,7 @@ impl GroupState {
         subject: &Subject,
     ) -> impl Iterator<Item = &'a SavedEntry> + use<'a> {
         let entries = self.entries.get(subject).into_iter().flatten();
-        entries.take_while(|entry| self.wanted.includes(entry.time))
+        entries.take_while(|entry| entry.index < self.end && self.wanted.includes(entry.time))
     }
 
     /// Applies an account's entries up to an index, each under the header as it was then. Also returns the added bodies.
@@ -556,16 +588,12 @@ impl GroupState {
         mut rows: MemoryRows,
         last: u64,
     ) -> Result<(MemoryRows, Vec<BlobId>)> {
-        let mut header = self.header.clone();
         let mut added = Vec::new();
-        let mut steps = self.entries_of(&Subject::Header).peekable();
         for saved in self
             .entries_of(&Subject::Account(id))
             .take_while(|saved| saved.index <= last)
         {
-            while let Some(step) = steps.next_if(|step| step.index < saved.index) {
-                apply(&mut header, step.index, &step.entry()?)?;
-            }
+            let header = self.header.before(saved.index);
             let entry = saved.entry()?;
             if apply_in_group(&header, &mut rows, saved.index, &entry)?
                 .reply
@@ -586,7 +614,7 @@ impl GroupState {
     /// # Errors
     /// If its header cannot be decoded.
     pub fn slot_states(&self) -> Result<Vec<(Slot, SlotState)>> {
-        Ok(read::slot_states(&self.final_header)?)
+        Ok(read::slot_states(&self.header.before(self.end))?)
     }
 
     /// Returns message bodies in the order of `names`, with `None` for lost ones.
@@ -598,29 +626,25 @@ impl GroupState {
         if bodies.iter().all(Option::is_some) {
             return Ok(bodies);
         }
-        for origin in self.origins.get_or_try_init(|| self.open_origins()).await? {
+        for group in self.origins.get_or_try_init(|| self.origins()).await? {
+            let origin = self
+                .reader
+                .sources
+                .reader(self.reader.files.sibling(*group))
+                .await?;
             let missing = names.iter().zip(&mut bodies).filter(|(_, body)| body.is_none());
             let (names, slots): (Vec<BlobId>, Vec<_>) = missing.map(|(name, body)| (*name, body)).unzip();
-            for (slot, body) in slots.into_iter().zip(origin.items.read(&names).await?) {
+            for (slot, body) in slots
+                .into_iter()
+                .zip(origin.packs().await?.items.read(&names).await?)
+            {
                 *slot = body;
+            }
+            if bodies.iter().all(Option::is_some) {
+                break;
             }
         }
         Ok(bodies)
-    }
-
-    async fn open_origins(&self) -> Result<Vec<Packs>> {
-        let origins = self
-            .slot_states()?
-            .into_iter()
-            .filter_map(|(_, state)| match state {
-                SlotState::Owned { from, .. } => from,
-                SlotState::Arriving { .. } | SlotState::Frozen { .. } | SlotState::Released { .. } => None,
-            });
-        let mut packs = Vec::new();
-        for group in origins.collect::<BTreeSet<_>>() {
-            packs.push(self.reader.files.sibling(group).open_packs().await?);
-        }
-        Ok(packs)
     }
 
     /// Returns the files that explain why these bodies cannot be read.

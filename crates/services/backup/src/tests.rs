@@ -13,6 +13,7 @@ mod history;
 mod inference;
 mod moves;
 mod prune;
+mod repeated_moves;
 mod replica;
 mod splits;
 

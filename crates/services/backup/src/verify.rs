@@ -21,12 +21,14 @@ use packs::file::{self, FileId, Frames, Kind};
 use crate::compute::compute;
 use crate::coverage::{NO_READABLE_RUN, unsaved};
 use crate::error::{Damage, Error, Result};
+use crate::handover::MoveSource;
 use crate::pack::{HashPrefix, short};
 use crate::prune::CONDEMNED;
 use crate::reader::GroupReader;
 use crate::references::{LOG_REFERENCES, decode_rows, referenced_bodies};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX, Repository};
 use crate::save::Progress;
+use crate::sources::Shortfall;
 use crate::state::{Accounts, GroupState, StateQuery};
 use crate::{log, names};
 
@@ -62,7 +64,7 @@ impl Repository {
     pub async fn verify(&self, last_group: Option<GroupId>, progress: &Progress) -> Result<BTreeSet<Fault>> {
         let mut faults: BTreeSet<_> = self.verify_marker().await?.into_iter().collect();
         for group in self.groups().await? {
-            faults.append(&mut self.group(group).verify(progress).await?);
+            faults.append(&mut self.group(group).verify(last_group, progress).await?);
             // A cluster that knows its groups is still saving, and fills the end of the log in again itself.
             if last_group.is_none() {
                 let unrecorded = self.group(group).unrecorded_mail(None).await?;
@@ -72,19 +74,27 @@ impl Repository {
         let coverage = self.coverage(None, last_group).await?;
         faults.extend(coverage.damage.into_iter().map(Fault::File));
         faults.extend(coverage.unchecked_groups.map(Fault::File));
+        if last_group.is_none() {
+            faults.extend(coverage.pending_moves.into_iter().map(Fault::File));
+        }
         Ok(faults)
     }
 }
 
 impl GroupFiles {
-    pub(crate) async fn verify(&self, progress: &Progress) -> Result<BTreeSet<Fault>> {
+    pub(crate) async fn verify(
+        &self,
+        last_group: Option<GroupId>,
+        progress: &Progress,
+    ) -> Result<BTreeSet<Fault>> {
+        let is_saving = last_group.is_some();
         let before = self.file_names().await?;
-        let faults = self.verify_once(progress).await?;
+        let faults = self.verify_once(is_saving, progress).await?;
         // The daily pruning may have removed files while they were being read.
         if faults.is_empty() || before.is_subset(&self.file_names().await?) {
             Ok(faults)
         } else {
-            self.verify_once(progress).await
+            self.verify_once(is_saving, progress).await
         }
     }
 
@@ -97,10 +107,11 @@ impl GroupFiles {
             .collect())
     }
 
-    async fn verify_once(&self, progress: &Progress) -> Result<BTreeSet<Fault>> {
+    async fn verify_once(&self, is_saving: bool, progress: &Progress) -> Result<BTreeSet<Fault>> {
         // Packs are written before the records that refer to them, so the catalog is read first.
         let mut check = Check {
             reader: GroupReader::open(self.clone()).await?,
+            is_saving,
             intact: HashSet::new(),
             suspect_rows: HashMap::new(),
             noticed: BTreeMap::new(),
@@ -148,6 +159,8 @@ impl GroupFiles {
 /// The verification of one group.
 struct Check {
     reader: Arc<GroupReader>,
+    /// Whether the cluster still writes to the backup.
+    is_saving: bool,
     /// The items of which some copy can be read.
     intact: HashSet<HashPrefix>,
     /// For items with rows: whether they are half restored, or they or their bodies cannot be read. Most are the same in all runs.
@@ -223,10 +236,17 @@ impl Check {
             }
             Err(error) => return Err(error),
         };
-        self.needed.extend(state.damage.iter().cloned());
+        let healthy = state
+            .move_sources
+            .values()
+            .filter(|source| self.is_healthy_shortfall(source, at));
+        let excused: BTreeSet<_> = healthy
+            .flat_map(|source| [source.missing_accounts(), source.missing_log()])
+            .collect();
+        self.needed.extend(state.damage.difference(&excused).cloned());
         for id in state.accounts() {
             if (state.is_truncated || self.is_suspect(&state, id).await?)
-                && let Some((address, messages)) = self.loss_of(&state, id, at).await?
+                && let Some((address, messages)) = self.loss_of(&state, id, at, &excused).await?
             {
                 self.accounts.entry(id).or_insert(Fault::Account {
                     address,
@@ -236,6 +256,16 @@ impl Check {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the source of a move lacks changes without having lost any. The check of its own group covers what it has.
+    fn is_healthy_shortfall(&self, source: &MoveSource, at: Option<Timestamp>) -> bool {
+        match source.shortfall {
+            // The target's next run has the accounts, and the backup does not offer them at the times before it.
+            Some(Shortfall::Uncovered) => at.is_some(),
+            Some(Shortfall::Pending) => at.is_some() || self.is_saving,
+            Some(Shortfall::Damaged) | None => false,
+        }
     }
 
     fn is_lost(&self, item: &BlobId) -> bool {
@@ -297,6 +327,7 @@ impl Check {
         state: &GroupState,
         id: AccountId,
         at: Option<Timestamp>,
+        excused: &BTreeSet<Damage>,
     ) -> Result<Option<(Address, Option<u64>)>> {
         let mut address = state.address_of(id).cloned();
         let mut messages = match state.rows_of(state.saved(id)).await {
@@ -305,7 +336,16 @@ impl Check {
         };
         let mut is_truncated = false;
         let mut lost_messages = 0;
+        let mut lineage = state.lineage(id.slot());
+        let is_excused = lineage.any(|(_, source)| self.is_healthy_shortfall(source, at));
         match state.account(id).await {
+            // Only the mail that this group has saved can be lost.
+            Ok(Some(found)) if is_excused => {
+                address = read::account(&found.rows)?.map(|account| account.address);
+                add_logged_bodies(state, id, &mut messages)?;
+                is_truncated = state.is_truncated;
+                self.needed.extend(found.damage.difference(excused).cloned());
+            }
             Ok(Some(found)) => {
                 let account = read::account(&found.rows)?;
                 if let Some(account) = account.as_ref().filter(|account| account.is_being_restored()) {
@@ -319,16 +359,10 @@ impl Check {
                 }
                 is_truncated = found.is_truncated;
                 lost_messages = found.lost_messages;
-                self.needed.extend(found.damage);
+                self.needed.extend(found.damage.difference(excused).cloned());
             }
             // It was purged or moved away within the period.
-            Ok(None) => {
-                for entry in state.entries_of(&Subject::Account(id)) {
-                    for body in entry.entry()?.command.new_blobs() {
-                        messages.entry(body).or_insert(1);
-                    }
-                }
-            }
+            Ok(None) => add_logged_bodies(state, id, &mut messages)?,
             Err(Error::Unrestorable(files)) => {
                 self.needed.extend(files);
                 return Ok(address.map(|address| (address, None)));
@@ -384,6 +418,16 @@ impl Check {
         faults.extend(self.reader.catalog.unchecked().map(Fault::Harmless));
         faults
     }
+}
+
+/// Adds the bodies that the log has stored in an account.
+fn add_logged_bodies(state: &GroupState, id: AccountId, messages: &mut HashMap<BlobId, u64>) -> Result<()> {
+    for entry in state.entries_of(&Subject::Account(id)) {
+        for body in entry.entry()?.command.new_blobs() {
+            messages.entry(body).or_insert(1);
+        }
+    }
+    Ok(())
 }
 
 /// Counts the messages that a restore of these rows stores, by body.

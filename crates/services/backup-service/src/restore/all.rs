@@ -87,7 +87,11 @@ impl Restorer {
             unrecorded.insert(*id, self.unrecorded_mail(*id).await?);
         }
         let mut unattributed = Target::new(None, Timestamp(0), self.progress.clone());
-        let of_groups = coverage.damage.iter().chain(&coverage.unchecked_groups);
+        let of_groups = coverage
+            .damage
+            .iter()
+            .chain(&coverage.pending_moves)
+            .chain(&coverage.unchecked_groups);
         for damage in of_groups.chain(unrecorded.values().flatten()) {
             unattributed.fail(damage.to_string());
         }

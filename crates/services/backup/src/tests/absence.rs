@@ -84,7 +84,7 @@ impl Site {
     }
 
     async fn faults(&self) -> BTreeSet<Fault> {
-        self.files.verify(&Progress::default()).await.expect("read")
+        self.files.verify(None, &Progress::default()).await.expect("read")
     }
 
     /// Returns the files and directories of the group; every site has equally many. The subdirectories of `packs`

@@ -135,7 +135,7 @@ impl Group {
     }
 
     async fn faults(&self) -> Vec<Fault> {
-        Vec::from_iter(self.files.verify(&Progress::default()).await.expect("read"))
+        Vec::from_iter(self.files.verify(None, &Progress::default()).await.expect("read"))
     }
 
     async fn assert_intact(&self) {

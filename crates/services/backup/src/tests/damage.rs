@@ -70,12 +70,12 @@ fn corrupt_bytes_are_detected() {
                     let mut damaged = whole.to_vec();
                     damaged[at] ^= 1 << (at % 8);
                     files.put(&name, damaged.into()).await.expect("put");
-                    let faults = group.verify(&Progress::default()).await.expect("read");
+                    let faults = group.verify(None, &Progress::default()).await.expect("read");
                     assert!(!faults.is_empty(), "{name} at {at}");
                 }
                 files.put(&name, whole.into()).await.expect("put");
             }
-            let faults = group.verify(&Progress::default()).await.expect("read");
+            let faults = group.verify(None, &Progress::default()).await.expect("read");
             assert!(faults.is_empty(), "{faults:?}");
         }
     });
@@ -93,7 +93,7 @@ fn missing_packs_are_reported_by_account() {
         {
             files.delete(name).await.expect("deleted");
         }
-        let faults = group.verify(&Progress::default()).await.expect("read");
+        let faults = group.verify(None, &Progress::default()).await.expect("read");
         let accounts = faults.iter().filter_map(|fault| match fault {
             Fault::Account {
                 address, messages, ..
@@ -175,7 +175,7 @@ fn unavailable_body_is_retried_by_next_run() {
             .await
             .expect("saved");
         assert_eq!(group.run(archive.line(), &first).await.expect("read").lost, 1);
-        let faults = group.verify(&progress).await.expect("read");
+        let faults = group.verify(None, &progress).await.expect("read");
         assert!(
             matches!(
                 faults.last(),

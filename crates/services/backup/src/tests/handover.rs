@@ -33,7 +33,7 @@ async fn save(files: &GroupFiles, archive: &mut LogArchive, replica: &Replica) {
 }
 
 async fn faulty_files(files: &GroupFiles) -> Vec<String> {
-    let faults = files.verify(&Progress::default()).await.expect("read");
+    let faults = files.verify(None, &Progress::default()).await.expect("read");
     let name = |fault| match fault {
         Fault::File(damage) => Some(damage.file),
         Fault::Account { .. } | Fault::Harmless(_) => None,

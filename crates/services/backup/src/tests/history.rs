@@ -87,7 +87,7 @@ async fn check(steps: &[Step], encrypted: bool) {
     }
     archive.take(&replica).await.expect("taken");
     archive.write(&replica).await.expect("written");
-    let faults = files.verify(&Progress::default()).await.expect("read");
+    let faults = files.verify(None, &Progress::default()).await.expect("read");
     assert!(faults.is_empty(), "{faults:?}");
     check_points_in_time(&files, &replica).await;
 }

@@ -190,7 +190,7 @@ async fn save_two_runs(files: &GroupFiles, replica: &Replica, pause: u64) -> Tim
 
 /// Returns whether verification fails, and whether it names a part of the log as unchecked.
 async fn verdict(files: &GroupFiles) -> (bool, bool) {
-    let faults = files.verify(&Progress::default()).await.expect("read");
+    let faults = files.verify(None, &Progress::default()).await.expect("read");
     let is_named =
         |fault: &Fault| matches!(fault, Fault::Harmless(damage) if damage.detail.contains("pruned or lost"));
     (

@@ -73,7 +73,7 @@ fn space_is_reclaimed_after_grace_period() {
         replica.wait(DAY);
         assert!(prune(&group, &replica).await.packs > 0);
         assert!(group.bytes().await.expect("listed") < full / 2);
-        let faults = group.verify(&Progress::default()).await.expect("read");
+        let faults = group.verify(None, &Progress::default()).await.expect("read");
         assert!(faults.is_empty(), "{faults:?}");
         let (found, _) = repository.account_at(account(2), None).await.expect("found");
         let hash = read::state_hash(&found.rows).expect("valid rows");
@@ -102,7 +102,7 @@ fn run_does_not_rely_on_condemned_packs() {
         save(&group, &replica).await;
         replica.wait(2 * DAY);
         prune(&group, &replica).await;
-        let faults = group.verify(&Progress::default()).await.expect("read");
+        let faults = group.verify(None, &Progress::default()).await.expect("read");
         assert!(faults.is_empty(), "{faults:?}");
     });
 }
@@ -125,7 +125,11 @@ fn pruning_forgets_what_it_removes_but_not_a_lost_run() {
                 .prune(&retention, crate::Source::now(&replica))
                 .await
                 .expect("pruned");
-            group.verify(&Progress::default()).await.expect("read").len()
+            group
+                .verify(None, &Progress::default())
+                .await
+                .expect("read")
+                .len()
         };
         for seed in 0..6 {
             assert_eq!(next_day(seed).await, 0);

@@ -18,8 +18,8 @@ use mailstore::name::MailboxName;
 use mailstore::slots::{InstallRows, MoveId, RowsCommand, SlotCommand, SlotStep};
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, UidSet};
-use mailstore_engine::rows::into_chunks;
 use mailstore_engine::rows::{MemoryRows, ReadRows};
+use mailstore_engine::rows::{into_chunks, is_copied};
 use mailstore_engine::{apply, apply_in_group, read};
 
 use crate::names::Position;
@@ -185,7 +185,11 @@ impl Replica {
 
     /// Commits a step of moving an account's slot.
     pub(super) fn step(&self, account: AccountId, step: SlotStep) {
-        let (moving, slots) = (MoveId(1), [account.slot()].into_iter().collect());
+        self.step_of(MoveId(1), &[account], step);
+    }
+
+    pub(super) fn step_of(&self, moving: MoveId, accounts: &[AccountId], step: SlotStep) {
+        let slots = accounts.iter().map(|account| account.slot()).collect();
         let command = Command::Slots(SlotCommand {
             move_id: moving,
             slots,
@@ -199,13 +203,18 @@ impl Replica {
 
     /// Commits a change of an address record, which only the log keeps.
     pub(super) fn change_address(&self, address: &Address, command: AddressCommand) {
+        self.log(Subject::Address(address.clone()), Command::Address(command));
+    }
+
+    /// Commits an entry without applying it.
+    pub(super) fn log(&self, subject: Subject, command: Command) {
         let mut state = self.0.lock().expect("lock is not poisoned");
         let index = state.log.len() as u64 + 1;
         let entry = Entry {
-            subject: Subject::Address(address.clone()),
+            subject,
             request: None,
             time: Timestamp(state.now),
-            command: Command::Address(command),
+            command,
             inline_blobs: Vec::new(),
             policy: None,
         };
@@ -217,15 +226,26 @@ impl Replica {
 
     /// Commits a copy of another group's account.
     pub(super) fn install(&self, account: AccountId, source: &Self) {
+        self.install_for(MoveId(1), account, source);
+    }
+
+    /// Commits the removal of an account that has moved away.
+    pub(super) fn remove(&self, account: AccountId) {
+        let mut state = self.0.lock().expect("lock is not poisoned");
+        state.commit_untimed(Subject::Account(account), Command::Rows(RowsCommand::Remove));
+    }
+
+    pub(super) fn install_for(&self, move_id: MoveId, account: AccountId, source: &Self) {
         let (mut state, source) = (
             self.0.lock().expect("lock is not poisoned"),
             source.0.lock().expect("lock is not poisoned"),
         );
         let rows = source.accounts[&account]
             .iter()
+            .filter(|(key, _)| is_copied(key))
             .map(|(key, value)| (Bytes::copy_from_slice(key), value.clone()));
         let install = InstallRows {
-            move_id: MoveId(1),
+            move_id,
             copy: 1,
             source_index: 1,
             piece: 0,
@@ -380,7 +400,12 @@ impl Source for Replica {
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {
         let state = self.0.lock().expect("lock is not poisoned");
         let table = match subject {
-            Subject::Account(account) => state.accounts.get(&account),
+            Subject::Account(account) => {
+                let is_served = read::check_slot(&state.header, account.slot())
+                    .expect("valid rows")
+                    .is_ok();
+                state.accounts.get(&account).filter(|_| is_served)
+            }
             Subject::Address(_) | Subject::Domain(_) => None,
             Subject::Header => Some(&state.header),
         };

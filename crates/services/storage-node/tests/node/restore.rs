@@ -5,6 +5,7 @@ mod domains;
 mod history;
 mod identity;
 mod logins;
+mod moving;
 mod offloaded;
 mod removed;
 mod repeated;
