@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 pub use options::ServerOptions;
-pub(crate) use options::test_name;
+pub(crate) use options::test_engine;
 use rustix::process::Signal;
 
 use crate::certificates::Certificates;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use crate::network::Party;
-use crate::server::test_name;
+use crate::server::test_engine;
 use crate::{Program, ServerOptions, binary};
 
 /// The RPC port of storage nodes when each has its own address.
@@ -94,11 +94,10 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
     }
 }
 
-/// Gives every second node of a test's cluster the engine fjall; the test's name decides which.
+/// Makes the nodes of a test's cluster alternate between the engines.
 fn with_engine(options: ServerOptions, node: usize) -> ServerOptions {
-    if test_name().is_some_and(|name| (name.len() + node).is_multiple_of(2)) {
-        options.set("storage", "engine", "\"fjall\"")
-    } else {
-        options
+    match test_engine(node) {
+        Some(engine) => options.set("storage", "engine", engine),
+        None => options,
     }
 }

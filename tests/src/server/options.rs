@@ -131,12 +131,18 @@ fn defaults(data: &Path, certificates: &Certificates) -> Vec<(&'static str, &'st
     if test_name().is_some() {
         settings.extend(["groups", "kv_shards"].map(|option| ("storage", option, "2".to_owned())));
     }
+    settings.extend(test_engine(0).map(|engine| ("storage", "engine", engine.to_owned())));
     settings
+}
+
+/// Returns the table engine of a test's storage node as a TOML value. Half of all nodes get each; the test's name decides which.
+pub(crate) fn test_engine(node: usize) -> Option<&'static str> {
+    test_name().map(|name| ["\"fjall\"", "\"sled\""][(name.len() + node) % 2])
 }
 
 /// Returns the name of the running test, if its servers may differ from the default storage layout. Benchmarks keep the
 /// default, and so do tests with `DEFAULT_ENGINE` set, because older builds lack the settings.
-pub(crate) fn test_name() -> Option<String> {
+fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let test = thread.name().filter(|name| name.contains("::"))?;
     std::env::var_os("DEFAULT_ENGINE")

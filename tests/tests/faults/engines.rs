@@ -175,6 +175,91 @@ fn change_of_engine_rebuilds_the_tables_once() {
     }
 }
 
+/// Returns the engine that has written the tables of a server.
+fn stored_engine(server: &Server) -> &'static str {
+    let files = files(&server.data().join("tables"));
+    let marker = files.iter().find(|file| file.ends_with("shelf-00/marker"));
+    let marker = std::fs::read_to_string(marker.expect("a marker")).expect("readable");
+    if marker.contains("fjall") { "fjall" } else { "sled" }
+}
+
+fn automatic(options: ServerOptions) -> ServerOptions {
+    options.set("storage", "engine", "\"auto\"")
+}
+
+#[test]
+fn new_directory_gets_fjall_unless_memory_is_short() {
+    for (budget, engine) in [("\"272MiB\"", "fjall"), ("\"271MiB\"", "sled")] {
+        let options = automatic(ServerOptions::default()).set("server", "memory_budget_bytes", budget);
+        let mut server = Server::start_with(options);
+        assert_eq!(stored_engine(&server), engine);
+        server.stop();
+        server.reconfigure(|options| options.set("server", "memory_budget_bytes", "\"240MiB\""));
+        match server.try_restart() {
+            Ok(()) => assert_eq!(engine, "sled"),
+            Err(refused) => assert!(
+                engine == "fjall" && refused.contains("minimum of 272MiB"),
+                "{refused}"
+            ),
+        }
+        assert_eq!(stored_engine(&server), engine);
+    }
+}
+
+#[test]
+fn server_and_offline_commands_keep_the_engine_of_the_directory() {
+    for (engine, is_encrypted) in [("sled", false), ("sled", true), ("fjall", true)] {
+        let scratch = Scratch::new();
+        let mut options = on_fjall().set("storage", "engine", &format!("{engine:?}"));
+        if is_encrypted {
+            options = encrypted(options, &scratch);
+        }
+        let (mut server, mut load) = begin(options);
+        load.during(20, || {
+            annotate(&server, 0);
+            wait::until("a snapshot", || has_snapshot(&server).then_some(()));
+            server.kill();
+        });
+        server.reconfigure(automatic);
+        assert_eq!(restart(&mut server, &mut load), [""; 0], "{engine}");
+        if is_encrypted {
+            server.admin_ok(&["encryption", "rotate"]);
+            wait::until("another data key", || {
+                server.has_logged(&["rotated the data key"]).then_some(())
+            });
+        }
+        server.stop();
+        server.admin_ok(&["salvage", "--to", &scratch.join("mail").to_string_lossy()]);
+        server.admin_ok(&["recover", "--yes"]);
+        assert_eq!(stored_engine(&server), engine);
+        server.restart();
+        check_annotations(&server, 0);
+        assert_eq!(stored_engine(&server), engine);
+    }
+}
+
+#[test]
+fn doctor_advises_fjall_for_large_tables_of_sled() {
+    for (engine, is_advised) in [("\"sled\"", true), ("\"fjall\"", false)] {
+        let server = Server::start_with(ServerOptions::default().set("storage", "engine", engine));
+        let doctor = || {
+            wait::until("a healthy server", || {
+                let ended = server.administer(&["doctor"], "");
+                ended.status.success().then(|| ended.text())
+            })
+        };
+        assert!(!doctor().contains("fjall"));
+        let sparse = std::fs::File::create(server.data().join("tables/shelf-00/ballast")).expect("a file");
+        sparse.set_len(1 << 30).expect("a length");
+        let report = doctor();
+        assert_eq!(
+            report.contains("Set `storage.engine` to `fjall`"),
+            is_advised,
+            "{report}"
+        );
+    }
+}
+
 /// Damages every flushed file of a stopped server, and checks that a rebuild follows.
 fn check_damage(damage: fn(&Path), signs: &[&str]) {
     let (mut server, mut load) = begin(on_fjall());

@@ -127,6 +127,7 @@ fn settings_text(
          tls = \"none\"\n\
          \n\
          [storage]\n\
+         engine = \"sled\"\n\
          cache_bytes = \"64MiB\"\n\
          reserve_bytes = \"64MiB\"\n\
          reserve_percent = 0\n\

@@ -9,6 +9,8 @@ use host::memory::MemoryLimits;
 use settings::{Auto, ByteSize, Role, Settings, TableEngine};
 use wal::WalOptions;
 
+use super::table_format::TableFormat;
+
 const MIB: u64 = 1024 * 1024;
 
 /// Threads, TLS, gRPC and telemetry of any process.
@@ -44,6 +46,8 @@ const VIEW_MESSAGE_BYTES: u64 = 32;
 pub struct MemoryBudget {
     /// The whole budget.
     pub bytes: ByteSize,
+    /// `storage.engine`; never `Auto`.
+    pub engine: TableEngine,
     /// `storage.cache_bytes`.
     pub table_cache: ByteSize,
     /// `storage.summary_cache_bytes`.
@@ -69,19 +73,30 @@ impl MemoryBudget {
     /// Returns the budget of a process with these settings on this machine.
     pub fn of(settings: &Settings) -> Self {
         let cpus = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        Self::within(settings, host::memory::limits(), cpus as u64)
+        let engine = match settings.storage.engine {
+            TableEngine::Auto => stored_engine(settings).unwrap_or(TableEngine::Auto),
+            set => set,
+        };
+        Self::within(settings, engine, host::memory::limits(), cpus as u64)
     }
 
-    fn within(settings: &Settings, limits: MemoryLimits, cpus: u64) -> Self {
+    /// If `engine` is `Auto`, chooses one for new tables.
+    fn within(settings: &Settings, engine: TableEngine, limits: MemoryLimits, cpus: u64) -> Self {
         let (bytes, source) = total(settings, limits);
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
         let storage = has_role(Role::Storage);
         let proxy = has_role(Role::Proxy);
-        let (engine_bytes, cache_factor) = engine_memory(settings.storage.engine);
-        let base = PROCESS_BYTES + storage * (STORAGE_BYTES + engine_bytes);
+        let base_with = |engine| PROCESS_BYTES + storage * (STORAGE_BYTES + engine_memory(engine).0);
+        let minimum_with = |engine| base_with(engine) + storage * STORAGE_BYTES_MIN + proxy * PROXY_BYTES_MIN;
+        let engine = match engine {
+            TableEngine::Auto if bytes >= minimum_with(TableEngine::Fjall) => TableEngine::Fjall,
+            TableEngine::Auto => TableEngine::Sled,
+            given => given,
+        };
+        let (_, cache_factor) = engine_memory(engine);
         let hash_threads = hash_threads(settings, bytes, cpus);
         let hashing = settings.auth.argon2_memory.bytes() * u64::from(hash_threads);
-        let fixed = base + storage * (hashing + log_cache_bytes(bytes));
+        let fixed = base_with(engine) + storage * (hashing + log_cache_bytes(bytes));
         let sixteenth = bytes.saturating_sub(fixed) / 16;
         let [tables, summaries, buffers, views] = match (storage, proxy) {
             (1, 1) => [4, 1, 2, 1],
@@ -112,6 +127,7 @@ impl MemoryBudget {
         let of_proxy = buffered.bytes() * protocols + u64::from(view_messages) * VIEW_MESSAGE_BYTES;
         Self {
             bytes: ByteSize::new(bytes),
+            engine,
             table_cache,
             summary_cache,
             buffered,
@@ -119,7 +135,7 @@ impl MemoryBudget {
             hash_threads,
             cached_logins,
             source,
-            minimum: base + storage * STORAGE_BYTES_MIN + proxy * PROXY_BYTES_MIN,
+            minimum: minimum_with(engine),
             planned: fixed + storage * of_storage + proxy * of_proxy,
             available: limits.cgroup_bytes.unwrap_or(limits.machine_bytes),
         }
@@ -173,6 +189,7 @@ impl MemoryBudget {
         tracing::info!(
             budget = %self.bytes,
             source = self.source,
+            engine = roles.contains(&Role::Storage).then_some(self.engine.word()),
             cache_bytes = size(Role::Storage, self.table_cache),
             summary_cache_bytes = size(Role::Storage, self.summary_cache),
             hash_threads = roles.contains(&Role::Storage).then_some(self.hash_threads),
@@ -185,6 +202,16 @@ impl MemoryBudget {
             tracing::warn!("{warning}");
         }
     }
+}
+
+/// Returns the engine of a storage node's existing tables. Tables that cannot be read are reported when they are opened.
+fn stored_engine(settings: &Settings) -> Option<TableEngine> {
+    if !settings.server.roles.contains(&Role::Storage) {
+        return None;
+    }
+    TableFormat::of(&settings.server.data_dir)
+        .ok()?
+        .map(TableFormat::engine)
 }
 
 /// Returns the budget in bytes and its source.
@@ -206,7 +233,7 @@ fn engine_memory(engine: TableEngine) -> (u64, u64) {
     match engine {
         // sled counts a page as it is serialised, not as it is in memory.
         TableEngine::Sled => (32 * MIB, 3),
-        TableEngine::Fjall => (80 * MIB, 1),
+        TableEngine::Fjall | TableEngine::Auto => (80 * MIB, 1),
         TableEngine::Memory => (0, 1),
     }
 }
@@ -252,7 +279,7 @@ mod tests {
             machine_bytes: 1 << 50,
             cgroup_bytes: Some(limit_mib * MIB),
         };
-        MemoryBudget::within(&settings, limits, cpus)
+        MemoryBudget::within(&settings, settings.storage.engine, limits, cpus)
     }
 
     #[test]
@@ -269,13 +296,13 @@ mod tests {
     /// `docs/operate/memory.md` lists these.
     #[test]
     fn shares_follow_the_roles_and_the_engine() {
-        let fjall = [("storage.engine", "fjall")];
+        let sled = [("storage.engine", "sled")];
         let storage =
             |budget: MemoryBudget| [budget.table_cache, budget.summary_cache].map(|size| size.bytes() / MIB);
         let proxy = |budget: MemoryBudget| (budget.buffered.bytes() / MIB, budget.view_messages);
-        assert_eq!(storage(budget("storage", 1024, &fjall)), [300, 50]);
-        assert_eq!(storage(budget(STANDALONE, 1024, &[])), [70, 53]);
-        assert_eq!(proxy(budget(STANDALONE, 1024, &[])), (106, 1_740_800));
+        assert_eq!(storage(budget("storage", 1024, &[])), [300, 50]);
+        assert_eq!(storage(budget(STANDALONE, 1024, &sled)), [70, 53]);
+        assert_eq!(proxy(budget(STANDALONE, 1024, &sled)), (106, 1_740_800));
         assert_eq!(proxy(budget("proxy, lmtp", 2048, &[])), (756, 8_257_536));
         assert_eq!(
             proxy(budget("proxy", 2048, &[("listen.pop3", "127.0.0.1:110")])).0,
@@ -308,6 +335,16 @@ mod tests {
     }
 
     #[test]
+    fn new_tables_get_fjall_if_the_budget_allows() {
+        for (roles, minimum) in [("storage", 248), (STANDALONE, 272)] {
+            for (limit, engine) in [(minimum - 1, TableEngine::Sled), (minimum, TableEngine::Fjall)] {
+                let budget = budget(roles, limit, &[]);
+                assert_eq!((budget.engine, budget.problem()), (engine, None));
+            }
+        }
+    }
+
+    #[test]
     fn logins_scale_with_cpus_and_memory() {
         for (cpus, limit_mib, threads, logins) in [
             (1, 200, 2, 10_000),
@@ -315,7 +352,7 @@ mod tests {
             (16, 1024, 6, 99_072),
             (16, 8192, 12, 998_912),
         ] {
-            let budget = budget_on(cpus, "storage", limit_mib, &[]);
+            let budget = budget_on(cpus, "storage", limit_mib, &[("storage.engine", "sled")]);
             assert_eq!(
                 (budget.hash_threads, budget.cached_logins, budget.warnings()),
                 (threads, logins, vec![])

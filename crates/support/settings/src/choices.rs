@@ -150,6 +150,8 @@ choice! {
         Fjall = "fjall",
         /// In memory; rebuilt at each start.
         Memory = "memory",
+        /// That of the existing tables, or else the best one on disk that the memory budget allows.
+        Auto = "auto",
     }
 }
 

@@ -13,8 +13,9 @@ section! {
     /// The write-ahead log, the tables and the blob store for message bodies.
     Storage = "storage" {
         /// Engine for the tables. They are rebuilt from the log and snapshots, so changing it loses no data. With
-        /// fjall they need less memory and disk space, and survive a power loss.
-        engine: TableEngine = "sled";
+        /// fjall a node starts faster, and they need less memory and disk space, and survive a power loss. "auto" keeps the
+        /// engine of the existing tables. Without any it is fjall, or sled if the memory budget is too small for fjall.
+        engine: TableEngine = "auto";
         /// Initial number of Raft groups for mail. Must match on the nodes that bootstrap a cluster. Leave it unchanged
         /// afterwards: groups split as they grow, if `cluster.group_bytes_max` is set.
         groups: u32 = "16" in "1" to "1024";
@@ -51,10 +52,10 @@ section! {
         reserve_bytes: ByteSize = "1GiB" in "0" to "1TiB";
         /// Reserved disk space as a percentage of the disk; the larger of the two reserves applies.
         reserve_percent: u32 = "5" in "0" to "50";
-        /// Time from the end of one scrub, which verifies all message bodies, to the start of the next; 0 disables
-        /// scrubbing.
+        /// Time from the end of one scrub, which verifies all message bodies and snapshots, to the start of the next; 0
+        /// disables scrubbing.
         scrub_interval: Duration = "14d" in "0" to "3650d";
-        /// Maximum read rate of a scrub, per second.
+        /// Maximum read rate of a scrub, per second. It applies separately to bodies and to snapshots.
         scrub_bytes_per_second_max: ByteSize = "16MiB" in "64KiB" to "16GiB";
         /// Maximum rate, per second, at which a node fetches the message bodies that its replicas lack. The same limit
         /// applies separately to the snapshots that it sends.
