@@ -195,6 +195,9 @@ async fn start(
         data_dir::completeness::check(&settings.server.data_dir, &[])?;
     }
     let context = ProcessContext::open(settings, inputs.build)?;
+    if context.has_role(settings::Role::Storage) {
+        data_dir::mounts::record(context.data.path());
+    }
     let socket = compose::listeners::admin_socket(&context);
     socket_discovery::publish(inputs.settings_file, socket.as_deref());
     let launch = Launch {

@@ -1,5 +1,7 @@
 //! Every file and directory of a data directory is absent for one start, and then returns.
 
+mod mounts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

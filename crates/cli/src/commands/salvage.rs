@@ -41,7 +41,9 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
     let configured = commands::load(arguments, None)?;
     let settings = without_snapshots_or_reserve(last_node::alone(configured.clone()));
     let data = DataDir::existing(&settings)?;
-    let missing = completeness::missing_parts(data.path());
+    let mut missing = completeness::missing_parts(data.path());
+    // A salvage builds tables of its own.
+    missing.retain(|part| *part != completeness::MissingPart::Mount("tables"));
     for part in &missing {
         host::output::print(&format!("{part}\n"))?;
     }

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use host::exit::{Exit, Failure};
 
+use crate::mounts;
+
 /// What to do about a missing file.
 pub const REMEDY: &str =
     "put it back or mount its disk, and start again; if it is lost, see `facteur repair`";
@@ -24,6 +26,8 @@ pub enum MissingPart {
     Watermark,
     /// All segments of the blob store.
     Blobs,
+    /// The file system of this part.
+    Mount(&'static str),
 }
 
 impl fmt::Display for MissingPart {
@@ -33,6 +37,12 @@ impl fmt::Display for MissingPart {
             Self::Log => "`log/` is missing or empty",
             Self::Watermark => "the file `log/synced` is missing, so the end of the log may be missing too",
             Self::Blobs => "`blobs/` is missing or empty",
+            Self::Mount(part) => {
+                return write!(
+                    formatter,
+                    "`{part}/` was on another file system, which is not mounted"
+                );
+            }
         })
     }
 }
@@ -58,7 +68,21 @@ pub fn missing_parts(data: &Path) -> Vec<MissingPart> {
     let broken = rules
         .into_iter()
         .filter(|(_, is_needed, exists)| *is_needed && !exists);
-    broken.map(|(part, ..)| part).collect()
+    let unmounted = mounts::missing(data).map(MissingPart::Mount);
+    broken.map(|(part, ..)| part).chain(unmounted).collect()
+}
+
+/// Returns what to do if nothing but mounts is missing.
+pub fn remedy_for_mounts(data: &Path, missing: &[MissingPart]) -> Option<String> {
+    let records = missing.iter().map(|part| match part {
+        MissingPart::Mount(part) => Some(mounts::record_path(data, part).display().to_string()),
+        MissingPart::Id | MissingPart::Log | MissingPart::Watermark | MissingPart::Blobs => None,
+    });
+    let records = records.collect::<Option<Vec<_>>>()?.join(" and ");
+    Some(format!(
+        "mount it, and start again. To give the mount up, copy its files into that directory. If they are lost, the node can rebuild \
+         the tables from the snapshots, or the snapshots from the tables, once you remove {records}"
+    ))
 }
 
 /// Checks that the directory lacks no part other than the `tolerated` ones.
@@ -67,10 +91,9 @@ pub fn missing_parts(data: &Path) -> Vec<MissingPart> {
 ///
 /// Names the missing parts.
 pub fn check(data: &Path, tolerated: &[MissingPart]) -> Result<(), Failure> {
-    let parts = missing_parts(data)
-        .into_iter()
-        .filter(|part| !tolerated.contains(part));
-    let missing: Vec<_> = parts.map(|part| part.to_string()).collect();
+    let mut parts = missing_parts(data);
+    parts.retain(|part| !tolerated.contains(part));
+    let missing: Vec<_> = parts.iter().map(ToString::to_string).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -79,7 +102,8 @@ pub fn check(data: &Path, tolerated: &[MissingPart]) -> Result<(), Failure> {
         data.display(),
         missing.join("; ")
     );
-    Err(Failure::new(Exit::Gone, line).advise(REMEDY))
+    let remedy = remedy_for_mounts(data, &parts).unwrap_or_else(|| REMEDY.to_owned());
+    Err(Failure::new(Exit::Gone, line).advise(remedy))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //! | `snapshots/` | snapshots of the groups |
 //! | `blobs/` | message bodies |
 //! | `tables/` | tables, which can be rebuilt from the log and the snapshots |
+//! | `tables.mounted`, `snapshots.mounted` | exists while that part is on another file system |
 //! | `text/` | full-text indexes, rebuilt if missing |
 //! | `spool/` | incoming messages |
 //! | `issued/` | issued certificates, if the CA directory is read-only |
@@ -25,6 +26,7 @@ mod directory;
 pub mod disk_identity;
 pub mod file_systems;
 mod marker;
+pub mod mounts;
 
 pub use directory::{DataDir, LOCK_FILE, Presence, disk_path};
 pub use marker::DataDirMarker;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use admin_cli::{Answer, TerminalPrompt};
 use blobstore::{BlobStore, BlobStoreOptions, Engine};
-use data_dir::completeness::{MissingPart, missing_parts};
+use data_dir::completeness::{MissingPart, missing_parts, remedy_for_mounts};
 use data_dir::{DataDir, disk_path};
 use disk::{Disk, OverlayDisk};
 use host::exit::{Exit, Failure, OrExit};
@@ -35,8 +35,13 @@ pub(super) fn find(data: &DataDir, settings: &Settings) -> Result<Missing, Failu
     for line in &lines {
         output::print(&format!("{line}\n"))?;
     }
+    if parts.is_empty() {
+        return Ok(Missing(lines));
+    }
+    if let Some(remedy) = remedy_for_mounts(data.path(), &parts) {
+        return Err(Failure::new(Exit::Data, "a mount is missing; nothing was changed").advise(remedy));
+    }
     let remedy = match parts.as_slice() {
-        [] => return Ok(Missing(lines)),
         [MissingPart::Watermark] => {
             "put it back, or replace the node (`facteur node replace`); a standalone server can continue with what it has, \
              under new UIDVALIDITY values, after `facteur recover`"
