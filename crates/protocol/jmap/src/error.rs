@@ -217,7 +217,7 @@ impl From<StoreError> for MethodError {
 }
 
 /// The failure of one record.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SetError(Value);
 
 impl SetError {

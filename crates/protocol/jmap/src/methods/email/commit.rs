@@ -34,13 +34,37 @@ pub(super) async fn edit(
         let committed = without_conflict!(edit_in_state(call, response, &mut request).await);
         match response.of_record(committed)? {
             Ok(refused) => refusals.extend(refused),
-            Err(error) => refusals.extend(request.edits.operations().map(|edit| (edit, error.clone()))),
+            Err(error) => {
+                refusals.extend(request.edits.operations().map(|edit| (edit, error.clone())));
+                if call.user.is_guest() && error == refusal(Rejection::AccountNotActive, true) {
+                    Box::pin(append_to_suspended(call, response, &request.edits, &mut refusals)).await?;
+                }
+            }
         }
         edits.keeps_drafts |= refusals
             .keys()
             .any(|(operation, _)| *operation == Operation::Create);
     }
     Ok(refusals)
+}
+
+/// Repeats the creations among refused edits as IMAP's APPEND, the only change of its mail that a suspended account accepts.
+async fn append_to_suspended(
+    call: &mut Call<'_>,
+    response: &mut SetResponse,
+    edits: &Edits,
+    refusals: &mut Refusals,
+) -> Result<(), MethodError> {
+    // A second mailbox would need a COPY.
+    for new in edits.create.iter().filter(|new| new.mailboxes.len() == 1) {
+        let appended = without_conflict!(stepwise::append(call, response, new).await);
+        let creation = (Operation::Create, new.message.email_id);
+        match response.of_record(appended)? {
+            Ok(()) => refusals.remove(&creation),
+            Err(error) => refusals.insert(creation, error),
+        };
+    }
+    Ok(())
 }
 
 /// Queues a message and edits its Email in one entry, or returns why the user may not send it. Below feature level 13 there must be no edits.

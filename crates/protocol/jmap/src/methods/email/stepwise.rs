@@ -1,7 +1,7 @@
 //! Edits and sending below feature level 13, where no entry carries an edit. The proxy sends IMAP's commands one by one, on the
 //! condition that the whole account is as it was read, so an edit is not atomic and fails beside a busy client.
 //!
-//! A version that requires level 13 can delete this module, and with it `submit_if` and `send` of the `Emails` port.
+//! A version that requires level 13 can delete this module except for [`append`], and with it `send` of the `Emails` port.
 
 mod plan;
 mod rounds;
@@ -112,7 +112,11 @@ async fn create(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail)
 }
 
 /// Adds a message to the first of its mailboxes, if all exist.
-async fn append(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail) -> Result<(), Failure> {
+pub(super) async fn append(
+    call: &mut Call<'_>,
+    response: &mut SetResponse,
+    new: &NewEmail,
+) -> Result<(), Failure> {
     let (tree, snapshot) = Tree::read(call.user).await?;
     response.observe(call, ids::state(snapshot.states.email))?;
     let all: Option<Vec<_>> = new.mailboxes.iter().map(|id| tree.0.get(id)).collect();

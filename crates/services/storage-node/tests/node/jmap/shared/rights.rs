@@ -1,10 +1,12 @@
 //! Each change succeeds by JMAP with exactly the rights with which it succeeds by IMAP.
 
+use mailstore::ports::Administration;
 use serde_json::{Value, json};
 
 use super::super::text;
 use super::Office;
-use crate::sharing_fixture::{MESSAGE, adas};
+use crate::sharing_fixture::{ADA, MESSAGE, adas};
+use crate::support::by_address;
 
 const ALL: &str = "lrswikxte";
 
@@ -134,4 +136,75 @@ async fn jmap_needs_the_rights_that_imap_needs() {
         assert_eq!(is_destroyed, !"rte".contains(lacking), "{rights}");
         assert_eq!(outcome(&mut office, &case).await.contains("FETCH"), !is_destroyed);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspended_owner_gets_new_messages_and_no_other_change() {
+    let mut office = Office::new(7).await;
+    for (mailbox, rights) in [("Work", "lrwite"), ("INBOX", "lr")] {
+        office.users.grant(mailbox, rights).await;
+    }
+    let work = text(&office.mailbox("Work").await["id"]);
+    let inbox = text(&office.mailbox("INBOX").await["id"]);
+    let old = office.emails().await.remove(0);
+    let own = office.bob.import(MESSAGE).await;
+    let router = office.users.world.router();
+    router
+        .account_suspend(&by_address(ADA), true)
+        .await
+        .expect("suspended");
+    assert!(
+        office
+            .users
+            .bob
+            .append(&adas("Work"), &[""])
+            .await
+            .1
+            .starts_with("OK ")
+    );
+    office.users.bob.ok(&format!("SELECT {}", adas("Work"))).await;
+    assert!(
+        office
+            .users
+            .bob
+            .ask("STORE 1 -FLAGS (\\Flagged)")
+            .await
+            .1
+            .starts_with("NO ")
+    );
+
+    let create = json!({
+        "allowed": { "id": own, "mailboxIds": { &work: true }, "keywords": { "$seen": true, "$flagged": true } },
+        "unallowed": { "id": own, "mailboxIds": { &inbox: true } },
+        "twice": { "id": own, "mailboxIds": { &work: true, &inbox: true } },
+    });
+    let copied = office
+        .call(
+            "Email/copy",
+            json!({ "fromAccountId": office.bobs, "create": create }),
+        )
+        .await;
+    for refused in ["unallowed", "twice"] {
+        assert_eq!(copied["notCreated"][refused]["type"], "forbidden", "{copied}");
+    }
+    assert!(copied["created"]["allowed"].is_object(), "{copied}");
+    let copy = office
+        .call(
+            "Email/get",
+            json!({ "ids": [copied["created"]["allowed"]["id"]] }),
+        )
+        .await;
+    assert_eq!(
+        copy["list"][0]["keywords"],
+        json!({}),
+        "the suspension takes the rights to set flags"
+    );
+
+    let edits = json!({ "update": { &old: { "keywords": {} } }, "destroy": [copy["list"][0]["id"]] });
+    let edited = office.call("Email/set", edits).await;
+    assert!(
+        edited["updated"].is_null() && edited["destroyed"].is_null(),
+        "{edited}"
+    );
+    assert_eq!(office.emails().await.len(), 3);
 }
