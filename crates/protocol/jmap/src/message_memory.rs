@@ -1,4 +1,4 @@
-//! The memory in which requests compose, import and send messages.
+//! The memory in which requests compose, import, copy and send messages.
 //!
 //! A request waits for all that it needs before its first call, so a shortage cannot stop it between destroying a draft and sending its
 //! successor. It asks once and holds none of this memory while it waits, which excludes a deadlock. Its body has arrived by then, and
@@ -7,21 +7,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::future::join_all;
 use mailstore::emails::Selection;
 use mailstore::message::EmailId;
 use opentelemetry::KeyValue;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
 use crate::blobs::BlobName;
 use crate::call::Arguments;
-use crate::error::Problem;
+use crate::error::{MethodError, Problem};
 use crate::ids;
 use crate::limits::WAIT_MAX;
 use crate::login::User;
+use crate::sharing::PATIENCE;
 
 /// The methods that hold a message in memory, each with the argument that has its records.
-const METHODS: [(&str, &str); 3] = [
+const METHODS: [(&str, &str); 5] = [
+    ("Blob/copy", "blobIds"),
+    ("Email/copy", "create"),
     ("Email/set", "create"),
     ("Email/import", "emails"),
     ("EmailSubmission/set", "create"),
@@ -96,7 +101,7 @@ impl MessageMemory {
                 ],
             })
         };
-        let _permits = tokio::time::timeout(WAIT_MAX, permits).await.ok()??;
+        let _permits = timeout(WAIT_MAX, permits).await.ok()??;
         Some(Grant { bytes, _permits })
     }
 }
@@ -105,12 +110,21 @@ impl MessageMemory {
 pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) -> Result<Grant, Problem> {
     let mut messages = Vec::new();
     let mut methods = Vec::new();
+    let mut shared = BTreeMap::new();
     for (name, arguments, _) in calls {
-        if let Some((method, argument)) = METHODS.into_iter().find(|(method, _)| method == name)
-            && let Some(Value::Object(records)) = arguments.get(argument)
-        {
+        if let Some((method, argument)) = METHODS.into_iter().find(|(method, _)| method == name) {
+            match arguments.get(argument) {
+                Some(Value::Object(records)) => messages.extend(records.values().map(Content::of)),
+                Some(Value::Array(blobs)) => {
+                    messages.extend(blobs.iter().map(|id| Content::of(&json!({ "blobId": id }))))
+                }
+                _ => continue,
+            }
             methods.push(method);
-            messages.extend(records.values().map(Content::of));
+            let accounts =
+                ["accountId", "fromAccountId"].map(|name| user.named_account(arguments.get(name)?.as_str()?));
+            let guests = accounts.into_iter().flatten().filter(User::is_guest);
+            shared.extend(guests.map(|guest| (guest.account(), guest)));
         }
     }
     let emails: BTreeSet<_> = messages
@@ -118,7 +132,8 @@ pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) 
         .flat_map(|message| &message.emails)
         .copied()
         .collect();
-    let sizes = sizes(user, emails.into_iter().take(EMAILS_MAX).collect()).await?;
+    let emails = emails.into_iter().take(EMAILS_MAX).collect();
+    let sizes = Box::pin(sizes(user, shared.into_values().collect(), emails)).await?;
     let largest = messages.iter().map(|message| {
         let stored = message.emails.iter().filter_map(|id| sizes.get(id)).sum();
         message.bytes.saturating_add(stored)
@@ -144,12 +159,42 @@ pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) 
     })
 }
 
-async fn sizes(user: &User, emails: Vec<EmailId>) -> Result<BTreeMap<EmailId, usize>, Problem> {
+/// Looks for Emails in the user's own account, then in the shared ones that the calls name, and then in all others, whose blobs can be
+/// read through the user's own. An owner who does not answer fails only the calls that need them.
+async fn sizes(
+    user: &User,
+    named: Vec<User>,
+    mut emails: Vec<EmailId>,
+) -> Result<BTreeMap<EmailId, usize>, Problem> {
+    let mut sizes = sizes_in(user, &emails).await?;
+    emails.retain(|id| !sizes.contains_key(id));
+    sizes.append(&mut shared_sizes(&named, &emails).await);
+    emails.retain(|id| !sizes.contains_key(id));
+    if !emails.is_empty() {
+        let owners = user.owners().await.unwrap_or_default().found;
+        let others: Vec<_> = owners
+            .iter()
+            .map(|owner| user.in_account(owner.account))
+            .collect();
+        sizes.append(&mut shared_sizes(&others, &emails).await);
+    }
+    Ok(sizes)
+}
+
+async fn shared_sizes(guests: &[User], emails: &[EmailId]) -> BTreeMap<EmailId, usize> {
+    let asked = guests
+        .iter()
+        .map(|guest| timeout(PATIENCE, sizes_in(guest, emails)));
+    let answers = join_all(asked).await.into_iter();
+    answers.filter_map(|answer| answer.ok()?.ok()).flatten().collect()
+}
+
+async fn sizes_in(user: &User, emails: &[EmailId]) -> Result<BTreeMap<EmailId, usize>, MethodError> {
     if emails.is_empty() {
         return Ok(BTreeMap::new());
     }
     let selection = Selection {
-        emails,
+        emails: emails.to_vec(),
         includes_removed: true,
         ..Selection::default()
     };
@@ -165,7 +210,7 @@ async fn sizes(user: &User, emails: Vec<EmailId>) -> Result<BTreeMap<EmailId, us
 struct Content {
     /// The size of its text and uploads.
     bytes: usize,
-    /// The Emails that it sends, or has parts of.
+    /// The Emails that it sends, copies, or has parts of.
     emails: BTreeSet<EmailId>,
 }
 
@@ -175,7 +220,7 @@ impl Content {
         let mut open = vec![("", record)];
         while let Some((name, value)) = open.pop() {
             match (name, value) {
-                ("emailId", Value::String(id)) => content.emails.extend(ids::parse_email(id)),
+                ("emailId" | "id", Value::String(id)) => content.emails.extend(ids::parse_email(id)),
                 ("blobId", Value::String(id)) => {
                     let Some(blob) = BlobName::parse(id) else { continue };
                     content.emails.extend(blob.email());
@@ -197,10 +242,8 @@ impl Content {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
-    use serde_json::json;
-
     use super::*;
+    use futures::FutureExt;
 
     fn account() -> Arc<Semaphore> {
         Arc::new(Semaphore::new(1))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use http_server::HttpServer;
@@ -27,6 +27,7 @@ const WIRE_BYTES: usize = 64 * 1024;
 pub struct Proxies {
     running: Arc<Mutex<BTreeMap<String, RunningProxy>>>,
     edits_stepwise: Arc<AtomicBool>,
+    jmap_memory_bytes: Arc<OnceLock<usize>>,
 }
 
 struct RunningProxy {
@@ -54,6 +55,7 @@ fn jmap_server(
     (logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>),
     public_account: Option<mailstore::address::Address>,
     edits_stepwise: Arc<AtomicBool>,
+    memory_bytes_max: usize,
 ) -> HttpServer {
     let options = jmap::JmapOptions {
         url: None,
@@ -61,7 +63,7 @@ fn jmap_server(
         redirects_max: 4,
         host_name: logins.name.to_string(),
         message_bytes_max: 1 << 20,
-        memory_bytes_max: 256 << 20,
+        memory_bytes_max,
         upload_age_max: Duration::from_hours(24),
         reserved_names: vec![mailstore::namespace::OTHER_USERS.to_owned()],
         public_account,
@@ -101,10 +103,11 @@ impl Proxies {
         let public_account = options.public_account.clone();
         let proxy = Proxy::new(options, Arc::new(router.clone()), Arc::new(router), environment);
         let edits_stepwise = Arc::clone(&self.edits_stepwise);
+        let memory_bytes = self.jmap_memory_bytes.get().copied().unwrap_or(256 << 20);
         let running = RunningProxy {
             proxy,
             jmap: LazyLock::new(Box::new(move || {
-                jmap_server(parts, public_account, edits_stepwise)
+                jmap_server(parts, public_account, edits_stepwise, memory_bytes)
             })),
             connections: JoinSet::new(),
             process,
@@ -115,6 +118,11 @@ impl Proxies {
     /// Makes all proxies edit mail for JMAP as they do below feature level 13, and as version 0.2.0 does.
     pub fn edit_stepwise(&self) {
         self.edits_stepwise.store(true, Ordering::Relaxed);
+    }
+
+    /// Sets the memory for JMAP of the proxies that are started later. Only the first call counts.
+    pub fn limit_jmap_memory(&self, bytes: usize) {
+        self.jmap_memory_bytes.get_or_init(|| bytes);
     }
 
     /// Kills a proxy, dropping its connections and its in-flight requests to storage nodes.

@@ -1,5 +1,6 @@
 //! Mailboxes that other accounts share. `twins` shows that hidden mail stays hidden, and `rights` that JMAP needs what IMAP does.
 
+mod costs;
 mod rights;
 mod twins;
 
