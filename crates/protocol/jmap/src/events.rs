@@ -230,18 +230,22 @@ impl Watched {
             }
         }
         self.last_read = Some(Instant::now());
-        if self.user.is_guest() {
+        let selection = Selection {
+            is_for_push: true,
+            ..Selection::default()
+        };
+        let now = self.user.snapshot(selection).await?;
+        if let Some(visit) = Box::pin(self.user.visit()).await? {
+            let mailbox = visit.convert(now.states.mailbox);
             // The owner's modification sequence would show hidden activity.
-            let states = self.user.mailboxes().await?.0.states;
-            return Ok(Position { states, modseq: None });
+            return Ok(Position {
+                states: States {
+                    mailbox,
+                    ..now.states
+                },
+                modseq: None,
+            });
         }
-        let now = self
-            .user
-            .snapshot(Selection {
-                is_for_push: true,
-                ..Selection::default()
-            })
-            .await?;
         Ok(Position {
             states: now.states,
             modseq: Some(now.modseq),

@@ -1,9 +1,13 @@
 //! Answers the questions of an idle client without loading its account.
 
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
 use account_store::tables;
-use mailstore::emails::{Selection, Snapshot, State, States};
+use mailstore::emails::{Scope, Selection, Snapshot, State, States};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::service::{EmailService, MANY_EMAILS};
 
@@ -46,13 +50,7 @@ impl EmailService {
                     .filter_map(|mailbox| mailbox.uid_next)
                     .map(|uid| u64::from(uid.get()))
                     .sum();
-                let changed = State(PROVISIONAL | modseq.0);
-                let states = States {
-                    mailbox: changed,
-                    thread: changed,
-                    email: changed,
-                    delivery: State(PROVISIONAL | arrivals),
-                };
+                let states = provisional_states(modseq.0, arrivals);
                 Ok((messages >= MANY_EMAILS).then(|| Snapshot {
                     states,
                     modseq,
@@ -60,5 +58,54 @@ impl EmailService {
                 }))
             })
             .await
+    }
+
+    /// Returns the states to push to a reader, or `None` if the scope is small enough to be loaded.
+    ///
+    /// They are provisional even if there is a view. Otherwise loading or evicting it would change them, and the next hidden change of
+    /// the owner's mailboxes would cause an event.
+    pub(crate) async fn pushed_to_reader(
+        &self,
+        account: AccountId,
+        scope: Arc<Scope>,
+    ) -> Result<Option<Snapshot>, StoreError> {
+        let mailboxes = self
+            .store
+            .read_account(account, |rows| Ok(read::mailboxes(rows)?))
+            .await?;
+        let mut visible = Xxh3::new();
+        let mut messages = 0;
+        let mut arrivals = 0;
+        for mailbox in mailboxes
+            .iter()
+            .filter(|mailbox| scope.0.contains_key(&mailbox.id))
+        {
+            (
+                mailbox.id,
+                scope.rights(mailbox.id),
+                mailbox.name.as_str(),
+                mailbox.special_use.0,
+            )
+                .hash(&mut visible);
+            if scope.shows_messages(mailbox.id) {
+                (mailbox.uid_validity, mailbox.highest_modseq).hash(&mut visible);
+                messages += mailbox.messages as usize;
+                arrivals += mailbox.uid_next.map_or(0, |uid| u64::from(uid.get()));
+            }
+        }
+        Ok((messages >= MANY_EMAILS).then(|| Snapshot {
+            states: provisional_states(visible.finish(), arrivals),
+            ..Snapshot::default()
+        }))
+    }
+}
+
+fn provisional_states(version: u64, arrivals: u64) -> States {
+    let changed = State(PROVISIONAL | version);
+    States {
+        mailbox: changed,
+        thread: changed,
+        email: changed,
+        delivery: State(PROVISIONAL | arrivals),
     }
 }

@@ -60,9 +60,14 @@ impl EmailService {
     /// # Errors
     /// As that.
     pub async fn snapshot(&self, viewer: &Viewer, selection: &Selection) -> Result<Snapshot, StoreError> {
-        if viewer.scope.is_none()
-            && let Some(snapshot) = self.without_view(viewer.account, selection).await?
-        {
+        let without_view = match &viewer.scope {
+            None => self.without_view(viewer.account, selection).await?,
+            Some(scope) if selection.is_for_push => {
+                self.pushed_to_reader(viewer.account, Arc::clone(scope)).await?
+            }
+            Some(_) => None,
+        };
+        if let Some(snapshot) = without_view {
             return Ok(snapshot);
         }
         let view = self.current(viewer).await?;
