@@ -14,3 +14,4 @@ mod power;
 mod slow_clients;
 mod slow_reads;
 mod snapshots;
+mod start_memory;

@@ -11,12 +11,16 @@ use openraft::EntryPayload;
 
 use super::Applier;
 use crate::machine::{Applied, Machine, MachineError, Subject};
-use crate::tables::{self, GroupTables, SubjectRows};
+use crate::tables::{self, AppliedState, GroupTables, SubjectRows};
 use crate::types::{Entry, LogId, Membership, Outcome, StoredMembership};
 use crate::{CallCost, Error, LogGap, wire};
 
 /// Fixed cost per entry towards the next snapshot, so that empty entries count too.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
+
+/// Row changes of this size are committed before the next entry is applied. The size of the entries does not bound them: a
+/// replay applies many at once, and a COPY of a few bytes writes megabytes.
+const PENDING_BYTES_MAX: usize = 1024 * 1024;
 
 /// A [`Machine`] without its associated types.
 pub(crate) trait ErasedMachine: Send + Sync {
@@ -34,7 +38,7 @@ pub(crate) trait DecodedBatch: Send {
     /// Returns the expected cost of applying the entries.
     fn cost(&self) -> CallCost;
 
-    /// Applies the entries atomically and returns the outcome of each. With a short budget, it returns `None` and does
+    /// Applies the entries, each atomically, and returns their outcomes. With a short budget, it returns `None` and does
     /// nothing rather than wait for the disk.
     fn apply(&mut self, applier: &Applier, budget: CallCost) -> Result<Option<Vec<Outcome>>, Error>;
 }
@@ -130,6 +134,9 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
             {
                 return Err(Error::LogGap(gap));
             }
+            if changes.rows.bytes() >= PENDING_BYTES_MAX {
+                changes.commit(applier, state.clone(), 0)?;
+            }
             outcomes.push(match payload {
                 Payload::Blank => Outcome::Internal,
                 Payload::Membership(membership) => {
@@ -140,10 +147,7 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
             });
             state.last = Some(id);
         }
-        applier.commit(changes.rows, state, self.log_bytes)?;
-        if !changes.events.is_empty() {
-            self.machine.publish(changes.events);
-        }
+        changes.commit(applier, state, self.log_bytes)?;
         Ok(Some(outcomes))
     }
 }
@@ -157,6 +161,15 @@ struct PendingChanges<'a, M: Machine> {
 }
 
 impl<M: Machine> PendingChanges<'_, M> {
+    /// Commits the rows with the state that they reflect, and then publishes their events.
+    fn commit(&mut self, applier: &Applier, state: AppliedState, log_bytes: u64) -> Result<(), Error> {
+        applier.commit(std::mem::take(&mut self.rows), state, log_bytes)?;
+        if !self.events.is_empty() {
+            self.machine.publish(std::mem::take(&mut self.events));
+        }
+        Ok(())
+    }
+
     fn apply_command(&mut self, id: &LogId, subject: &Subject, command: M::Entry) -> Result<Outcome, Error> {
         let changed_last = self.tables.subject_index(subject, &self.rows)?;
         if changed_last.is_some_and(|index| index >= id.index) {
