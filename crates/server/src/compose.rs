@@ -24,6 +24,7 @@ pub mod members;
 mod moved_nodes;
 mod mta_sockets;
 pub mod original;
+mod progress;
 mod rspamd;
 pub mod server;
 pub mod static_topology;

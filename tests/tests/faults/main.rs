@@ -11,6 +11,7 @@ mod environment;
 mod full_disk;
 mod missing_files;
 mod power;
+mod progress;
 mod slow_clients;
 mod slow_reads;
 mod snapshots;

@@ -11,6 +11,7 @@ mod subject_rows;
 
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use kv::{Batch, Direction, KeyRange, KvError, Pending, ShardId, Table, View};
@@ -58,6 +59,8 @@ pub(crate) struct GroupTables {
     capture: Mutex<Option<Capture>>,
     // Never held while a batch is written, so the holder of a view may take it.
     changes: Mutex<ChangeNotes>,
+    // Until the replica has started, the work on its tables is the progress of the start.
+    is_starting: AtomicBool,
 }
 
 impl GroupTables {
@@ -66,6 +69,18 @@ impl GroupTables {
             table,
             capture: Mutex::default(),
             changes: Mutex::default(),
+            is_starting: AtomicBool::new(true),
+        }
+    }
+
+    /// Records that the replica serves from now on.
+    pub(crate) fn mark_started(&self) {
+        self.is_starting.store(false, Ordering::Relaxed);
+    }
+
+    fn record_progress(&self, bytes: impl FnOnce() -> usize) {
+        if self.is_starting.load(Ordering::Relaxed) {
+            kv::progress::record(bytes());
         }
     }
 
@@ -93,6 +108,7 @@ impl GroupTables {
         }
         // First, so that whoever sees a change also finds its note.
         self.changes.lock().note(batch);
+        self.record_progress(|| batch.bytes());
         Ok(self.table.apply_batch(batch)?)
     }
 
@@ -257,6 +273,7 @@ impl GroupTables {
             return Ok(None);
         };
         let captured = running.advance(&*self.table, bytes_max)?;
+        self.record_progress(|| captured.rows.iter().map(|row| row.value.len()).sum());
         if captured.is_last {
             *capture = None;
         }

@@ -285,6 +285,13 @@ impl Replicas {
         })
     }
 
+    /// Returns how many replicas have started, and how many are placed on this node.
+    #[must_use]
+    pub fn start_progress(&self) -> (usize, usize) {
+        let started = self.inner.groups.all().len() + self.inner.topology.all().len();
+        (started, self.placement().here().count())
+    }
+
     /// Sets the source of the earliest certificate expiry shown to operators. Later calls have no effect.
     pub fn describe_certificates(
         &self,

@@ -23,6 +23,7 @@ use super::clients::Clients;
 use super::frontends::{Frontends, StorageAccess};
 use super::health::{ClusterView, Phase, ReplicasCell, SharedPhase, health};
 use super::listeners::Listeners;
+use super::progress::{Progress, Sign};
 use super::storage::Storage;
 use super::tasks::Tasks;
 use super::topology_clients::TopologyClients;
@@ -35,6 +36,9 @@ const BACKUP_FLUSH_TIME_MIN: Duration = Duration::from_secs(5);
 /// How long the sessions, and then the tasks, may delay a restart for a takeover.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The last step of a stop.
+const CLOSING_STORAGE: &str = "closing the storage";
+
 /// A running process.
 pub struct Server {
     context: ProcessContext,
@@ -44,11 +48,13 @@ pub struct Server {
     access: TopologyAccess,
     frontends: Frontends,
     metrics: Option<Metrics>,
-    progress: SharedPhase,
+    phase: SharedPhase,
     /// Cancelled when every replica has started.
     started: CancellationToken,
     presence: Arc<Presence>,
     tasks: Tasks,
+    /// The health listeners. They outlive the other tasks, so that a liveness probe does not interrupt a long stop.
+    probes: Tasks,
     /// Stops the admin listeners and the heartbeats.
     administration: CancellationToken,
 }
@@ -67,19 +73,21 @@ impl Server {
     ) -> Result<Self, Failure> {
         let mut listeners = Listeners::open(&context)?;
         let addresses = listeners.addresses(&context);
-        let progress = SharedPhase::default();
+        let phase = SharedPhase::default();
+        let progress = Progress::of_start();
         let opened = ReplicasCell::default();
         let mut tasks = Tasks::default();
+        let mut probes = Tasks::default();
         // Health probes are answered during a long log replay.
         let cluster = ClusterView::new(&context, Arc::clone(&opened));
         let listening = listeners.listener_status.clone();
         let page = StatusPage::default();
-        let mut health = health(progress.clone(), listening.clone(), cluster);
+        let mut health = health(phase.clone(), listening.clone(), cluster);
         if context.has_role(Role::Storage) {
             health = page.serve_with(health);
         }
         let sockets = std::mem::take(&mut listeners.metrics);
-        serve_health(sockets, health, metrics.clone(), &mut tasks);
+        serve_health(sockets, health, metrics.clone(), &mut probes);
         // Peers and administrators learn immediately that this process is starting.
         let administration = CancellationToken::new();
         let (offer, admin) = serve_grpc(&mut listeners, &administration, &mut tasks);
@@ -89,13 +97,16 @@ impl Server {
         time::agree(&access).await;
         let offers = [offer.clone(), admin.clone()];
         let started = if context.has_role(Role::Storage) {
-            Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?)
+            Some(joining::start(&context, &access, &*topology_clients, &offers, &phase).await?)
         } else {
             None
         };
         let clients = Clients::new(&context.settings, metrics.as_ref())?;
         let storage = match &started {
-            Some(start) => Some(Storage::open(&context, &clients, start.placement.clone()).await?),
+            Some(start) => {
+                progress.enter("opening the log, the blob store and the tables", Sign::Disk);
+                Some(Storage::open(&context, &clients, start.placement.clone()).await?)
+            }
             None => None,
         };
         let restart = RestartCheck::new(launch.clone(), &context, Arc::clone(&topology_clients));
@@ -129,12 +140,13 @@ impl Server {
             access,
             frontends,
             metrics,
-            progress,
+            phase,
             started: CancellationToken::new(),
             tasks,
+            probes,
             administration,
         };
-        server.start_replicas();
+        server.start_replicas(progress);
         server.serve_administration(&admin, std::mem::take(&mut listeners.api), &checks, &page)?;
         server.send_heartbeats(checks);
         server.maintain()?;
@@ -152,7 +164,7 @@ impl Server {
 
     /// Marks the process as serving, for the readiness check.
     pub fn mark_serving(&self) {
-        self.progress.set(Phase::Serving);
+        self.phase.set(Phase::Serving);
     }
 
     /// Returns the bound addresses.
@@ -186,36 +198,46 @@ impl Server {
 
     /// Waits for a task to fail, which ends the process.
     pub async fn failed(&mut self) -> Failure {
-        let failure = self.tasks.failed().await;
+        let failure = tokio::select! {
+            failure = self.tasks.failed() => failure,
+            failure = self.probes.failed() => failure,
+        };
         self.presence().explain(failure).await
     }
 
     /// Ends all tasks at once, after a failure.
     pub fn abort(&mut self) {
         self.tasks.abort();
+        self.probes.abort();
     }
 
     /// Closes the storage in order, so that the next start is quick, but waits for no client, peer or backup destination.
     pub async fn close(mut self) {
-        self.progress.set(Phase::Stopping);
+        self.phase.set(Phase::Stopping);
         self.administration.cancel();
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.frontends.shut_down()).await;
         self.tasks.shut_down(CLOSE_TIMEOUT).await;
         if let Some(storage) = self.storage {
+            let progress = Progress::of_stop();
+            progress.enter(CLOSING_STORAGE, Sign::Disk);
             storage.close().await;
         }
     }
 
     /// Shuts down gracefully: reports not ready, drains the frontends within the timeout, then stops storage.
     pub async fn stop(mut self) {
-        self.progress.set(Phase::Stopping);
-        tokio::time::sleep(self.context.settings.server.shutdown_delay).await;
+        self.phase.set(Phase::Stopping);
+        let delay = self.context.settings.server.shutdown_delay;
         let timeout = self.context.settings.server.shutdown_timeout;
+        let progress = Progress::of_stop();
+        progress.enter("closing the sessions", Sign::Timeout(delay + timeout));
+        tokio::time::sleep(delay).await;
         self.administration.cancel();
         let ended = tokio::time::timeout(timeout, self.frontends.shut_down());
         if ended.await.is_err() {
             tracing::warn!("sessions did not end in time; continuing shutdown");
         }
+        progress.enter("ending the background work", Sign::Timeout(timeout));
         if let Some(storage) = &self.storage {
             storage.node.prepare_backup_flush();
             storage.hand_over().await;
@@ -223,11 +245,12 @@ impl Server {
         let cancelled = tokio::time::Instant::now();
         self.tasks.shut_down(timeout).await;
         if let Some(storage) = self.storage {
-            let remaining = timeout.saturating_sub(cancelled.elapsed());
-            storage
-                .node
-                .flush_backups(remaining.max(BACKUP_FLUSH_TIME_MIN))
-                .await;
+            let remaining = timeout
+                .saturating_sub(cancelled.elapsed())
+                .max(BACKUP_FLUSH_TIME_MIN);
+            progress.enter("backing up the last changes", Sign::Timeout(remaining));
+            storage.node.flush_backups(remaining).await;
+            progress.enter(CLOSING_STORAGE, Sign::Disk);
             storage.close().await;
         }
     }

@@ -28,4 +28,4 @@ pub mod text_file;
 pub mod unix_socket;
 
 pub use restart::restart;
-pub use system::{name, namespace, now, pod, raise_open_files, random, thread_cpu_time, uptime};
+pub use system::{disk_bytes, name, namespace, now, pod, raise_open_files, random, thread_cpu_time, uptime};

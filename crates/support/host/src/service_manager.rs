@@ -6,6 +6,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// A state to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +15,8 @@ pub enum State {
     Ready,
     /// Shutting down gracefully.
     Stopping,
+    /// Still starting or stopping: the timeout must not end within this time from now.
+    Progressing(Duration),
 }
 
 /// Notifies the service manager, if it provided a socket.
@@ -38,15 +41,21 @@ pub fn service_directory(variable: &str) -> Option<PathBuf> {
 }
 
 fn send(socket: &OsStr, state: State) -> io::Result<()> {
-    let message: &[u8] = match state {
-        State::Ready => b"READY=1\n",
-        State::Stopping => b"STOPPING=1\n",
+    let sender = UnixDatagram::unbound()?;
+    let message = match state {
+        State::Ready => "READY=1\n".to_owned(),
+        State::Stopping => "STOPPING=1\n".to_owned(),
+        State::Progressing(time) => {
+            // The next report follows soon, so this one need not wait for a full queue.
+            sender.set_nonblocking(true)?;
+            format!("EXTEND_TIMEOUT_USEC={}\n", time.as_micros())
+        }
     };
     let address = match socket.as_bytes() {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };
-    UnixDatagram::unbound()?.send_to_addr(message, &address)?;
+    sender.send_to_addr(message.as_bytes(), &address)?;
     Ok(())
 }
 
@@ -61,8 +70,13 @@ mod tests {
         let manager = UnixDatagram::bind(&path).expect("a socket");
         send(path.as_os_str(), State::Ready).expect("sent");
         send(path.as_os_str(), State::Stopping).expect("sent");
+        send(path.as_os_str(), State::Progressing(Duration::from_secs(90))).expect("sent");
         let mut heard = [0; 64];
-        for expected in [&b"READY=1\n"[..], b"STOPPING=1\n"] {
+        for expected in [
+            &b"READY=1\n"[..],
+            b"STOPPING=1\n",
+            b"EXTEND_TIMEOUT_USEC=90000000\n",
+        ] {
             let length = manager.recv(&mut heard).expect("a message");
             assert_eq!(&heard[..length], expected);
         }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use nix::sys::resource::{UsageWho, getrusage};
 use rand::RngCore;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -28,6 +29,15 @@ pub fn thread_cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime)
         .try_into()
         .unwrap_or_default()
+}
+
+/// Returns the bytes that the process has read from disks or written to files. Reads from the page cache do not count.
+pub fn disk_bytes() -> u64 {
+    const BLOCK_BYTES: u64 = 512;
+    // `/proc/self/io` tells more, but belongs to root once core dumps are forbidden.
+    let blocks =
+        getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.block_reads() + usage.block_writes());
+    u64::try_from(blocks).unwrap_or_default() * BLOCK_BYTES
 }
 
 /// Returns `N` cryptographically random bytes.

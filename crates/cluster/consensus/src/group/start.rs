@@ -81,6 +81,7 @@ impl<M: Machine> Group<M> {
         machine: Arc<M>,
     ) -> Result<Arc<Self>> {
         let opened = parts.open_replica(id, replica, Arc::clone(&machine) as _).await?;
+        opened.machine.applier.tables().mark_started();
         let mut quiescence = Quiescence::new(Instant::now());
         quiescence.hold_back(opened.withheld_until.is_some());
         let group = Arc::new(Self {

@@ -15,6 +15,7 @@ use crate::compose::checks::Checks;
 use crate::compose::joining::InitialState;
 use crate::compose::links::{self, LinkWatcher};
 use crate::compose::moved_nodes::KnownPeers;
+use crate::compose::progress::{Progress, Sign};
 use crate::compose::storage::Storage;
 use crate::compose::topology_clients::TopologyClients;
 use crate::compose::{connections, fencing, maintenance, time};
@@ -23,13 +24,14 @@ use crate::options;
 
 impl Server {
     /// Starts the local replicas, if any. A replica that cannot start ends the process.
-    pub(super) fn start_replicas(&mut self) {
+    pub(super) fn start_replicas(&mut self, progress: Progress) {
         let started = self.started.clone();
         let Some(replicas) = self.storage.as_ref().map(|storage| storage.replicas.clone()) else {
             return started.cancel();
         };
         let stop = self.tasks.stop_token();
         self.tasks.spawn(async move {
+            progress.enter("starting the replicas", Sign::Replicas(replicas.clone()));
             // An interrupted start resumes at the next one.
             let starting = Box::pin(stop.run_until_cancelled_owned(Storage::start_replicas(&replicas))).await;
             if starting.transpose()?.is_some() {
@@ -129,7 +131,9 @@ impl Server {
                     .progress(BackgroundJob::Scrub)
                     .unwrap_or_default()
                     .to_vec(),
-                save: Arc::new(move |state| saver.save_progress(BackgroundJob::Scrub, state)),
+                save: Arc::new(move |state| {
+                    saver.save_progress(BackgroundJob::Scrub, state);
+                }),
                 now: Machine.steady_now(),
             };
             let pacer = content.pacer().clone();

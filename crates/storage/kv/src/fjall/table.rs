@@ -117,6 +117,8 @@ impl Table for FjallTable {
         let mut rest = all.clone();
         // Continue after the last row: a scan from the start would pass over all the tombstones again.
         while let Some(last) = self.remove_first(&rest)? {
+            // The size of the removed rows is unknown; any amount shows that the wipe advances.
+            crate::progress::record(last.len());
             rest = KeyRange::between(Bound::Excluded(&last[..]), all.to());
         }
         Ok(())

@@ -57,6 +57,7 @@ fn hash_file(mut file: &File, hash: &mut Xxh3, buffer: &mut [u8]) -> io::Result<
             return Ok(());
         }
         hash.update(buffer.get(..count).unwrap_or_default());
+        crate::progress::record(count);
     }
 }
 
