@@ -1,5 +1,6 @@
 //! `facteur doctor` on real processes: each fault is provoked, found, and gone after the repair.
 
+mod first_backup;
 mod fixes;
 mod load;
 

@@ -1,6 +1,7 @@
 //! `facteur doctor`.
 
 mod bundle;
+mod upkeep;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -73,7 +74,13 @@ pub(crate) async fn run(
     if arguments.prints_bundle() {
         bundle::write(&diagnosis, &mut *console.output)?;
     } else if arguments.common.output == Format::Json {
-        write_json(|check| diagnosis.check_state(check), problems, unchecked, console)?;
+        write_json(
+            Some(&diagnosis),
+            |check| diagnosis.check_state(check),
+            problems,
+            unchecked,
+            console,
+        )?;
     } else {
         let mut table = TableWriter::begin(console.output, [("CHECK", Align::Left), ("STATE", Align::Left)]);
         for check in Check::ALL {
@@ -81,6 +88,7 @@ pub(crate) async fn run(
         }
         table.finish()?;
         writeln!(console.output)?;
+        upkeep::write(&diagnosis, console)?;
         if let Some(tiers) = diagnosis.tier_summary() {
             writeln!(console.output, "{tiers}")?;
         }
@@ -140,7 +148,7 @@ pub(crate) fn explain_failure(
         }
     };
     match format {
-        Format::Json => write_json(state, &[problem], &[], console)?,
+        Format::Json => write_json(None, state, &[problem], &[], console)?,
         Format::Table => write_problem(&problem, console)?,
     }
     console.output.flush()?;
@@ -167,6 +175,7 @@ pub(super) fn write_unchecked(diagnosis: &Diagnosis, console: &mut Console<'_>) 
 }
 
 fn write_json(
+    diagnosis: Option<&Diagnosis>,
     state: impl Fn(Check) -> CheckState,
     problems: &[Problem],
     unchecked: &[String],
@@ -187,6 +196,8 @@ fn write_json(
         "checks": checks.into_iter().collect::<Value>(),
         "problems": described.into_iter().collect::<Value>(),
         "unchecked": unchecked,
+        "first_backups": diagnosis.and_then(upkeep::first_backups_json),
+        "nodes": diagnosis.map(upkeep::nodes_json).unwrap_or_default(),
     });
     Ok(json::write_value(console.output, &value)?)
 }

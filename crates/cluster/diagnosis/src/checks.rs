@@ -60,6 +60,8 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     ];
     let mut problems: Vec<Problem> = rules.iter().flat_map(|rule| rule(cluster)).collect();
     problems.extend(jobs::problems(cluster, &problems));
+    // After the jobs, because it explains the failure of none.
+    problems.extend(backups::unsaved_groups(cluster));
     if let Some(workstation) = Workstation::of(cluster) {
         problems
             .iter_mut()

@@ -16,6 +16,7 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 mod tiers;
+mod upkeep;
 mod verdict;
 mod wording;
 
@@ -28,5 +29,6 @@ pub use fix::Fix;
 pub use page::status_page;
 pub use problem::{Check, Problem};
 pub use recovery::remedy;
+pub use upkeep::{FirstBackups, Upkeep};
 pub use verdict::{CheckState, Diagnosis, HEARTBEAT_INTERVAL};
 pub use wording::{describe_expiry, size_cell};

@@ -14,6 +14,7 @@ use topology::{Group, Node, NodeState};
 use self::html::{Html, element, prose, table, text};
 use crate::fix::Process;
 use crate::problem::{Check, Problem};
+use crate::upkeep::Upkeep;
 use crate::verdict::{Diagnosis, is_running};
 use crate::wording::span;
 
@@ -93,13 +94,16 @@ fn problem(problem: &Problem) -> Html {
 
 fn zones(cluster: &Diagnosis) -> Html {
     let topology = &cluster.state.topology;
+    let upkeep = cluster.upkeep();
     let mut zones = BTreeMap::<_, Vec<Html>>::new();
     for (id, node) in &topology.nodes {
         let place = (topology.is_remote(*id), node.site.as_str(), node.zone.as_str());
-        zones
-            .entry(place)
-            .or_default()
-            .push(node_card(cluster, *id, node));
+        zones.entry(place).or_default().push(node_card(
+            cluster,
+            *id,
+            node,
+            upkeep.iter().find(|of| of.node == *id),
+        ));
     }
     let has_sites = topology.site_names().len() > 1;
     let zones = zones.into_iter().map(|((_, site, zone), nodes)| {
@@ -119,7 +123,7 @@ fn zones(cluster: &Diagnosis) -> Html {
     element("div", "zones", zones)
 }
 
-fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
+fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node, upkeep: Option<&Upkeep>) -> Html {
     let state = &cluster.state;
     let process = cluster.report_of(id);
     let (mood, condition) = match state.reports.get(&id) {
@@ -135,6 +139,9 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
     let backup = process.map(|process| match process.last_backup {
         None => "off".to_owned(),
         Some(_) if state.leads(id) == 0 => UNKNOWN.to_owned(),
+        Some(_) if !process.unsaved_groups.is_empty() => {
+            format!("{} pending", counted(process.unsaved_groups.len(), "group"))
+        }
         Some(last) => format!("{} ago", span(last.age)),
     });
     let facts = [
@@ -148,6 +155,11 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
             "Disk free",
             process.and_then(|process| process.disk_free_bytes).map(human),
         ),
+        (
+            "Garbage",
+            upkeep.and_then(|upkeep| upkeep.garbage_bytes).map(human),
+        ),
+        ("Scrub", upkeep.and_then(Upkeep::describe_scrub)),
         ("Backup", backup),
     ];
     let offloaded = process.filter(|process| process.offload.is_some()).map(|_| {

@@ -3,6 +3,7 @@
 mod jobs;
 mod outages;
 mod placement;
+mod upkeep;
 
 use std::time::Duration;
 

@@ -14,12 +14,13 @@ use mailstore::ports::{GroupStatus, LeaderStatus};
 use observability::Metrics;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
-use replicas::Replication;
+use replicas::{Environment, Replication};
 use router::{Router, TopologyCache};
 use storage_node::{TextIndexMetrics, TextIndexes};
 
 use super::ProcessContext;
 use super::storage::Storage;
+use crate::machine::Machine;
 
 pub use faults::observe_silence;
 
@@ -145,6 +146,21 @@ fn observe_disk(meter: &Meter, context: &ProcessContext, storage: &Storage) {
     meter
         .u64_observable_gauge("facteur_blob_size")
         .with_callback(move |observer| observer.observe(blobs.live_bytes(), &[]))
+        .build();
+    let replicas = storage.replicas.clone();
+    meter
+        .u64_observable_gauge("facteur_disk_garbage")
+        .with_callback(move |observer| observer.observe(replicas.garbage_bytes(), &[]))
+        .build();
+    let blobs = storage.blobs.clone();
+    let scrub = storage.scrub.clone();
+    meter
+        .u64_observable_gauge("facteur_scrub_remaining")
+        .with_callback(move |observer| {
+            if let Some(extent) = scrub.extent(&blobs, Machine.steady_now()) {
+                observer.observe(extent.remaining_bytes, &[]);
+            }
+        })
         .build();
     let log = context.data.join("log");
     meter

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use blobstore::{BlobStore, BlobStoreOptions, OpenReport};
 use consensus::Blocking;
+use data_dir::blob_maintenance::ScrubStatus;
 use data_dir::file_systems::{self, FileSystem};
 use data_dir::{at_rest, completeness, disk_path};
 use disk::{DiskPath, Reserves};
@@ -50,6 +51,8 @@ pub struct Storage {
     pub members: Members,
     /// The site-wide Sieve scripts.
     pub scripts: Arc<SiteScripts>,
+    /// How far the scrub of the blobs is.
+    pub scrub: ScrubStatus,
     pub(crate) tables: Tables,
 }
 
@@ -147,6 +150,7 @@ impl Storage {
                 connections::storage_cluster(context)?,
             ),
             scripts,
+            scrub: ScrubStatus::default(),
             tables,
         })
     }

@@ -55,7 +55,7 @@ pub struct BackupAge {
 }
 
 /// A node's backup statistics.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackupStats {
     /// Age of the log archive, for the group that is furthest behind.
     pub changes: BackupAge,
@@ -69,6 +69,11 @@ pub struct BackupStats {
     pub failures: u64,
     /// Whether the destination works and is shared, and the last attempt for each group succeeded.
     pub is_healthy: bool,
+    /// The groups that the node leads and that have their first backup. The new group of a split is in neither list: its
+    /// accounts are in the backup of the old one, and the split does not end before its first backup.
+    pub saved_groups: Vec<GroupId>,
+    /// Those that lack it. A group is in neither list until the node has read its backup.
+    pub unsaved_groups: Vec<GroupId>,
 }
 
 /// A node's backup state.
@@ -132,6 +137,8 @@ pub(crate) struct GroupBackup {
     pub(crate) requests: Mutex<BackupRequests>,
     pub(crate) times: Mutex<Times>,
     pub(crate) failures: Mutex<Failures>,
+    /// Whether any of its timelines has a complete run; `None` until the backup has been read.
+    pub(crate) has_first_run: Mutex<Option<bool>>,
 }
 
 /// Timestamps of a group's backup activity.
@@ -160,6 +167,7 @@ impl GroupBackup {
             archive: tokio::sync::Mutex::default(),
             requests: Mutex::default(),
             failures: Mutex::default(),
+            has_first_run: Mutex::default(),
             times: Mutex::new(Times {
                 saved: now,
                 run: now,
@@ -242,6 +250,22 @@ impl BackupAgent {
             written_bytes: counters.written_bytes,
             failures: counters.failures,
             is_healthy: self.problem().is_none(),
+            saved_groups: self.groups_by_first_run(true),
+            unsaved_groups: self.groups_by_first_run(false),
         }
+    }
+
+    fn groups_by_first_run(&self, has_run: bool) -> Vec<GroupId> {
+        let known = self.replicas.topology_cache().get();
+        let is_new = |id| {
+            known
+                .as_ref()
+                .is_some_and(|known| known.layout.splits.contains_key(id))
+        };
+        let groups = self.groups.lock();
+        let found = groups
+            .iter()
+            .filter(|(id, group)| *group.has_first_run.lock() == Some(has_run) && !is_new(*id));
+        found.map(|(id, _)| *id).collect()
     }
 }

@@ -274,6 +274,9 @@ impl BackupAgent {
         if let Some(run) = opened.last_run() {
             group.times.lock().run = run;
         }
+        // A gap in the log or a takeover begins a timeline without a run, but the earlier ones can still be restored.
+        let has_run = opened.has_run() || has_complete_run(&repository.group(id)).await?;
+        *group.has_first_run.lock() = Some(has_run);
         // Runs now have a timeline to write to.
         self.requested.notify_one();
         Ok(opened)
@@ -334,6 +337,7 @@ impl BackupAgent {
             "completed a backup run of all accounts of a group"
         );
         group.times.lock().run = run.ended;
+        *group.has_first_run.lock() = Some(true);
         // The lock keeps out a log file that lacks bodies which this run was too early to see.
         let archive = group.archive.lock().await;
         let lacking = files.lacking_bodies(line).await?;
@@ -382,4 +386,13 @@ impl BackupAgent {
         group.requests.lock().fail(error.to_string(), pause);
         Some(error.to_string())
     }
+}
+
+async fn has_complete_run(files: &backup::GroupFiles) -> backup::Result<bool> {
+    for line in files.timelines().await?.into_iter().rev() {
+        if files.runs(line).await?.iter().any(|run| run.is_complete) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -60,6 +60,19 @@ impl BlobStore {
             reading: None,
         }
     }
+
+    /// Estimates the live bytes that a scrub has yet to read after this [`Scrub::position`].
+    #[must_use]
+    pub fn live_bytes_after(&self, segment: SegmentId, offset: u64) -> u64 {
+        let index = self.shared.index.read();
+        let segments = self.shared.segments.lock();
+        let later = segments.uses.iter().filter(|(id, _)| **id >= segment);
+        let remaining = later.map(|(id, used)| {
+            let read = if *id == segment { offset } else { 0 };
+            index.totals.live_bytes(*id).min(used.bytes.saturating_sub(read))
+        });
+        remaining.sum()
+    }
 }
 
 impl Scrub {

@@ -2,6 +2,8 @@
 //!
 //! These jobs have no runner and record their own outcomes, because a poisoned store makes them end the process.
 
+mod scrub_status;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +19,8 @@ use opentelemetry::metrics::Counter;
 use throttle::{DiskJob, DiskPacer};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+pub use scrub_status::{ScrubExtent, ScrubStatus};
 
 /// Interval between blob compaction passes.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);

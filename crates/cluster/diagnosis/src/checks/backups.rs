@@ -1,14 +1,16 @@
 //! Backups that fail or are too old, and unfinished restores.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use topology::{BackupState, PredecessorCluster};
 
-use crate::ClusterState;
 use crate::fix::Fix;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
+use crate::{ClusterState, format_groups};
 
 const IF_NOT_REVERTED: &str = "If this cluster is only a copy, stop it or leave it as it is. If the other one is, `facteur backup claim` discards \
     what that has saved.";
@@ -17,6 +19,9 @@ const CATCH_UP: &str = "facteur backup catch-up";
 const FOLLOW: &str = "Wait, or follow its progress.";
 const LIST_FAILURES: &str = "List the failures, and remove their causes. The cluster keeps trying.";
 const GIVE_UP: &str = "`facteur backup catch-up --give-up` does without what is missing.";
+
+/// A new cluster saves its empty groups within this time, and the doctor often runs right after the installation.
+const EMPTY_GROUP_GRACE: Duration = Duration::from_mins(1);
 
 /// A problem that storage nodes report about their backups.
 struct Reported<'a> {
@@ -89,6 +94,33 @@ let advice =
         ))
     });
     failing.chain(overdue).collect()
+}
+
+/// Reports the groups that cannot be restored, because their first backup is unfinished.
+pub(super) fn unsaved_groups(cluster: &Diagnosis) -> Option<Problem> {
+    let first = cluster.first_backups()?;
+    let is_new_and_empty = |group: &GroupId| {
+        let leader = cluster
+            .state
+            .leader(*group)
+            .and_then(|(node, _)| cluster.report_of(node));
+        let waited = leader.and_then(|leader| leader.last_backup).map(|last| last.age);
+        cluster.state.known_size(*group) == Some(0) && waited < Some(EMPTY_GROUP_GRACE)
+    };
+    if first.pending.iter().all(is_new_and_empty) {
+        return None;
+    }
+    let text = format!(
+        "{} cannot be restored yet: {}",
+        format_groups(&first.pending)?,
+        first.describe()
+    );
+    let advice = "Each node saves its groups one after the other. Wait, or follow the progress. To speed it up, raise `backup.bytes_per_second_max`.";
+    Some(Problem::new(
+        Check::Backups,
+        &text,
+        Fix::new(advice, "facteur backup"),
+    ))
 }
 
 pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {

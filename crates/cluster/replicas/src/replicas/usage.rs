@@ -11,7 +11,7 @@ use mailstore_engine::read;
 use rpc::{LayoutReport, SlotUsage, UsageReport};
 use tokio::time::Instant;
 use topology::Epoch;
-use topology::{DiskUsage, Topology};
+use topology::{DiskSpace, DiskUsage, Topology};
 
 use super::Replicas;
 use crate::rounds::GroupFailures;
@@ -149,6 +149,30 @@ impl Replicas {
             .map(|bodies| bodies.departed_bytes)
             .sum();
         self.disk_usage().used_bytes(departed)
+    }
+
+    /// Returns the disk space that sweeps and compaction can free, as the planners estimate it from this node's report.
+    #[must_use]
+    pub fn garbage_bytes(&self) -> u64 {
+        let content = &self.inner.content;
+        let kept = self.inner.groups.all().into_iter().map(|group| {
+            let id = group.id();
+            let departed = self
+                .inner
+                .usage
+                .lock()
+                .bodies
+                .get(&id)
+                .map_or(0, |bodies| bodies.departed_bytes);
+            (id, content.size_of_group(id).saturating_sub(departed))
+        });
+        let spare_bytes = self.spare_bytes();
+        let disk = DiskSpace {
+            spare_bytes,
+            groups: kept.collect(),
+            usage: Some(content.disk_usage(spare_bytes)),
+        };
+        disk.garbage_bytes()
     }
 
     /// Returns the longest time for which a split has not advanced; zero unless this node leads group 0.

@@ -120,7 +120,8 @@ fn backup(cluster: &Diagnosis, leaders: Option<&[&ProcessReport]>) -> Option<Bac
     let ages = leaders.and_then(|leaders| {
         let ages = leaders
             .iter()
-            .map(|leader| Some(leader.last_backup?.age.as_secs()));
+            .map(|leader| leader.last_backup.filter(|_| leader.unsaved_groups.is_empty()))
+            .map(|last| Some(last?.age.as_secs()));
         ages.collect::<Option<Vec<_>>>()
     });
     (state != CheckState::Unused).then(|| BackupOverview {

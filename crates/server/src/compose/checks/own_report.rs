@@ -4,14 +4,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use blobstore::BlobStore;
+use data_dir::blob_maintenance::ScrubStatus;
 use diagnosis::Check;
 use futures::future::{FutureExt, join_all};
 use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
 use observability::{Metrics, State};
 use pki::Certificates;
-use replicas::Replicas;
-use rpc::{FailingJob, LastBackup, Links, Members, OffloadReport, ProcessReport, ServiceReport};
+use replicas::{Environment, Replicas};
+use rpc::{FailingJob, LastBackup, Links, Members, OffloadReport, ProcessReport, ScrubReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -40,6 +41,7 @@ pub struct OwnReport {
     links: Links,
     /// The bodies and the replicas of a storage node.
     stored: Option<(BlobStore, Replicas)>,
+    scrub: ScrubStatus,
     data: PathBuf,
     probes: Probes,
     restart: RestartCheck,
@@ -92,6 +94,7 @@ impl OwnReport {
             node: storage.map(|storage| storage.node.clone()),
             members: storage.map(|storage| storage.members.clone()).unwrap_or_default(),
             stored: storage.map(|storage| (storage.blobs.clone(), storage.replicas.clone())),
+            scrub: storage.map(|storage| storage.scrub.clone()).unwrap_or_default(),
             data: context.data.path().to_owned(),
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
@@ -108,6 +111,9 @@ impl OwnReport {
 
     /// Returns what is known without asking anyone.
     pub(super) fn without_services(&self) -> ProcessReport {
+        let backups = self.backup_stats();
+        let last_backup = backups.as_ref().map(last_backup);
+        let backups = backups.unwrap_or_default();
         ProcessReport {
             certificate: self.certificates.first_to_expire(),
             listener_problem: match self.listeners.state() {
@@ -115,7 +121,9 @@ impl OwnReport {
                 // A standby lacks the virtual address on purpose.
                 State::Good | State::Impaired(_) => None,
             },
-            last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
+            last_backup,
+            saved_groups: backups.saved_groups,
+            unsaved_groups: backups.unsaved_groups,
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
@@ -157,6 +165,7 @@ impl OwnReport {
             services,
             disk_free_bytes: space.map(|space| space.free_bytes),
             full_directory: full.map(path_of),
+            scrub: self.scrub_report(),
             ..self.without_services()
         }
     }
@@ -171,6 +180,16 @@ impl OwnReport {
 
     pub(super) fn metrics(&self) -> Option<String> {
         self.metrics.as_ref()?.text().ok()
+    }
+
+    fn scrub_report(&self) -> Option<ScrubReport> {
+        let (blobs, _) = self.stored.as_ref()?;
+        let extent = self.scrub.extent(blobs, Machine.steady_now())?;
+        Some(ScrubReport {
+            verified_bytes: extent.verified_bytes,
+            remaining_bytes: extent.remaining_bytes,
+            finished_seconds: extent.since_end.map(|age| age.as_secs()),
+        })
     }
 
     fn backup_stats(&self) -> Option<BackupStats> {

@@ -38,6 +38,15 @@ pub fn observe(meter: &Meter, node: &Node) {
         .u64_observable_gauge("facteur_backup_healthy")
         .with_callback(move |observer| observer.observe(healthy(), &[]))
         .build();
+    let saved = figure(|stats| stats.saved_groups.len() as u64);
+    let unsaved = figure(|stats| stats.unsaved_groups.len() as u64);
+    meter
+        .u64_observable_gauge("facteur_backup_groups")
+        .with_callback(move |observer| {
+            observer.observe(saved(), &[KeyValue::new("first_backup", "complete")]);
+            observer.observe(unsaved(), &[KeyValue::new("first_backup", "pending")]);
+        })
+        .build();
     let written = figure(|stats| stats.written_bytes);
     meter
         .u64_observable_counter("facteur_backup_written")

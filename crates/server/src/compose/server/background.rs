@@ -126,16 +126,19 @@ impl Server {
         if let Some(pace) = options::storage::scrub(&self.context.settings) {
             let damaged = blob_maintenance::damage_counter(self.metrics.as_ref());
             let saver = content.clone();
+            let status = storage.scrub.clone();
             let progress = blob_maintenance::ScrubProgress {
                 saved: content
                     .progress(BackgroundJob::Scrub)
                     .unwrap_or_default()
                     .to_vec(),
                 save: Arc::new(move |state| {
+                    status.record(state);
                     saver.save_progress(BackgroundJob::Scrub, state);
                 }),
                 now: Machine.steady_now(),
             };
+            storage.scrub.record(&progress.saved);
             let pacer = content.pacer().clone();
             let report = move |group, blob| content.report_missing(group, blob);
             tasks.spawn(blob_maintenance::scrub_blobs(
