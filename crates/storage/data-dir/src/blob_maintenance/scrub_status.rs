@@ -90,8 +90,9 @@ mod tests {
             let (segment, offset) = scrub.position().expect("a position");
             status.record(&ScrubState::After(segment, offset).encode());
             let verified = extent().expect("a scrub").verified_bytes;
+            // The position is the start of the last complete blob, and the step has also read into the next one.
             assert!(
-                verified.abs_diff(read) <= 2 * BLOB_BYTES,
+                verified.abs_diff(read) < 3 * BLOB_BYTES,
                 "{verified} after reading {read}"
             );
         }
