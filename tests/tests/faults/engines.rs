@@ -238,6 +238,28 @@ fn server_and_offline_commands_keep_the_engine_of_the_directory() {
     }
 }
 
+#[test]
+fn doctor_advises_fjall_for_large_tables_of_sled() {
+    for (engine, is_advised) in [("\"sled\"", true), ("\"fjall\"", false)] {
+        let server = Server::start_with(ServerOptions::default().set("storage", "engine", engine));
+        let doctor = || {
+            wait::until("a healthy server", || {
+                let ended = server.administer(&["doctor"], "");
+                ended.status.success().then(|| ended.text())
+            })
+        };
+        assert!(!doctor().contains("fjall"));
+        let sparse = std::fs::File::create(server.data().join("tables/shelf-00/ballast")).expect("a file");
+        sparse.set_len(1 << 30).expect("a length");
+        let report = doctor();
+        assert_eq!(
+            report.contains("Set `storage.engine` to `fjall`"),
+            is_advised,
+            "{report}"
+        );
+    }
+}
+
 /// Damages every flushed file of a stopped server, and checks that a rebuild follows.
 fn check_damage(damage: fn(&Path), signs: &[&str]) {
     let (mut server, mut load) = begin(on_fjall());

@@ -98,6 +98,9 @@ pub(crate) async fn run(
         for problem in problems {
             write_problem(problem, console)?;
         }
+        for advice in diagnosis.advice() {
+            write_finding("ADVICE", &advice, console)?;
+        }
         write_unchecked(&diagnosis, console)?;
     }
     console.output.flush()?;
@@ -156,13 +159,17 @@ pub(crate) fn explain_failure(
 }
 
 pub(super) fn write_problem(problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
+    write_finding("PROBLEM", problem, console)
+}
+
+fn write_finding(heading: &str, problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
     let Fix { advice, command, on } = &problem.fix;
     let place = on
         .as_ref()
         .map_or_else(|| "Run".to_owned(), |on| format!("On {on}, run"));
     Ok(writeln!(
         console.output,
-        "PROBLEM: {}\n  {advice}\n  {place}: {command}\n",
+        "{heading}: {}\n  {advice}\n  {place}: {command}\n",
         problem.text
     )?)
 }
@@ -182,7 +189,7 @@ fn write_json(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let checks = Check::ALL.map(|check| (check.as_str(), state(check).as_str()));
-    let described = problems.iter().map(|problem| {
+    let describe = |problem: &Problem| {
         json!({
             "check": problem.check.as_str(),
             "problem": problem.text,
@@ -190,11 +197,13 @@ fn write_json(
             "command": problem.fix.command,
             "on": problem.fix.on,
         })
-    });
+    };
+    let advice = diagnosis.map(Diagnosis::advice).unwrap_or_default();
     let value = json!({
         "healthy": problems.is_empty() && unchecked.is_empty(),
         "checks": checks.into_iter().collect::<Value>(),
-        "problems": described.into_iter().collect::<Value>(),
+        "problems": problems.iter().map(describe).collect::<Value>(),
+        "advice": advice.iter().map(describe).collect::<Value>(),
         "unchecked": unchecked,
         "first_backups": diagnosis.and_then(upkeep::first_backups_json),
         "nodes": diagnosis.map(upkeep::nodes_json).unwrap_or_default(),

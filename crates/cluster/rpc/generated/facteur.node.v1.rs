@@ -1872,6 +1872,9 @@ pub struct ProcessReport {
     /// Absent unless it is a storage node that scrubs.
     #[prost(message, optional, tag = "32")]
     pub scrub: ::core::option::Option<ScrubReport>,
+    /// Its memory budget; 0 from an earlier version.
+    #[prost(uint64, tag = "33")]
+    pub memory_budget_bytes: u64,
 }
 /// How far a node's scrub of the message bodies is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -84,6 +84,8 @@ pub struct ProcessReport {
     pub unsaved_groups: Vec<GroupId>,
     /// `None` unless it is a storage node that scrubs.
     pub scrub: Option<ScrubReport>,
+    /// Its memory budget; 0 from an earlier version.
+    pub memory_budget_bytes: u64,
 }
 
 /// How far a node's scrub of the message bodies is.
@@ -248,7 +250,7 @@ messages! {
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
         foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links, rejected_certificate, queued_mail,
         failing_jobs, full_directory, keeps_old_tables, sled_table_bytes,
-        saved_groups, unsaved_groups, scrub,
+        saved_groups, unsaved_groups, scrub, memory_budget_bytes,
     };
     ScrubReport => ScrubReport { verified_bytes, remaining_bytes, finished_seconds };
     FailingJob => FailingJob { name, failing_for => failing_seconds as Seconds, error };

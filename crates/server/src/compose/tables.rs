@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bulkhead::Bulkhead;
 use consensus::{KEY_TEXT_VERSION, ReplicaId, text_in_key, verify_snapshot};
 use data_dir::{at_rest, disk_path};
 use host::exit::{Exit, Failure, OrExit};
@@ -24,14 +26,37 @@ use crate::options::table_format::{TABLES, TableFormat, TableKey};
 pub(super) const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 /// With less free space, the tables are not written.
 const FLUSH_SPACE_BYTES: u64 = 4 * 1024 * 1024;
+/// A report that cannot measure the tables in this time leaves their size out.
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The open tables.
 #[derive(Clone)]
 pub(crate) struct Tables {
     pub(crate) engine: Arc<dyn Engine>,
+    kind: TableEngine,
+    /// Keeps a hung disk from taking a thread for each report.
+    measuring: Bulkhead,
     /// The replicas that could not have rebuilt theirs. If there are any, the tables are in the format of the last run, which
     /// differs from the configured one.
     pub(crate) damaged_snapshots: Vec<ReplicaId>,
+}
+
+impl Tables {
+    /// Returns the size of the files, if the engine is sled.
+    pub(crate) async fn sled_bytes(&self) -> Option<u64> {
+        if self.kind != TableEngine::Sled {
+            return None;
+        }
+        let engine = Arc::clone(&self.engine);
+        let measured = self.measuring.run_blocking(move || {
+            let reports = engine
+                .shard_count()
+                .shards()
+                .filter_map(|shard| engine.report(shard).ok());
+            reports.map(|report| report.bytes_on_disk).sum()
+        });
+        tokio::time::timeout(MEASURE_TIMEOUT, measured).await.ok()?.ok()
+    }
 }
 
 /// Opens the tables. Damaged ones are discarded, and so are those of another engine, key or shard count if all snapshots are intact.
@@ -54,6 +79,8 @@ pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failur
         TableEngine::Memory => {
             return Ok(Tables {
                 engine: Arc::new(MemoryEngine::new(shards)),
+                kind: TableEngine::Memory,
+                measuring: Bulkhead::new(1),
                 damaged_snapshots: Vec::new(),
             });
         }
@@ -77,6 +104,8 @@ pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failur
     }
     Ok(Tables {
         engine: open_on_disk(context, format)?,
+        kind: format.engine(),
+        measuring: Bulkhead::new(1),
         damaged_snapshots,
     })
 }

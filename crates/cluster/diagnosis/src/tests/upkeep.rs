@@ -96,3 +96,25 @@ fn garbage_and_scrub_are_shown_without_being_problems() {
     let page = status_page(&diagnosis, "node-1", "now");
     assert!(page.contains("37% done") && page.contains("2.0 GiB"), "{page}");
 }
+
+#[test]
+fn large_tables_of_sled_are_advised_against_without_failing() {
+    for (table_mebibytes, budget_mebibytes, expected) in [
+        (None, 288, None),
+        (Some(128), 288, None),
+        (Some(129), 288, Some("may not fit in its 288 MiB of memory")),
+        (Some(1024), 512, None),
+        (Some(1025), 512, Some("reads all of them at each start")),
+    ] {
+        let diagnosis = after(|_, processes| {
+            processes[1].sled_table_bytes = table_mebibytes.map(|size: u64| size << 20);
+            processes[1].memory_budget_bytes = budget_mebibytes << 20;
+        });
+        assert_eq!(diagnosis.verdict(), "All is well.");
+        match (&diagnosis.advice()[..], expected) {
+            ([], None) => {}
+            ([advice], Some(words)) => assert!(advice.text.contains(words), "{}", advice.text),
+            (advice, _) => panic!("{} findings for {table_mebibytes:?}", advice.len()),
+        }
+    }
+}

@@ -21,8 +21,10 @@ use super::{RestartCheck, Waits};
 use crate::compose::ProcessContext;
 use crate::compose::clients::Clients;
 use crate::compose::storage::Storage;
+use crate::compose::tables::Tables;
 use crate::compose::webhook;
 use crate::machine::Machine;
+use crate::options::memory::MemoryBudget;
 use crate::probes::{Probed, Probes};
 
 /// Timeout of a probe. They run concurrently, and `facteur doctor` must end within 10 seconds.
@@ -41,6 +43,7 @@ pub struct OwnReport {
     links: Links,
     /// The bodies and the replicas of a storage node.
     stored: Option<(BlobStore, Replicas)>,
+    tables: Option<Tables>,
     scrub: ScrubStatus,
     data: PathBuf,
     probes: Probes,
@@ -85,6 +88,7 @@ impl OwnReport {
                 .map(|role| role.word().to_owned())
                 .collect(),
             keeps_old_tables: storage.is_some_and(|storage| !storage.tables.damaged_snapshots.is_empty()),
+            memory_budget_bytes: MemoryBudget::of(settings).bytes.bytes(),
             ..ProcessReport::default()
         };
         Ok(Self {
@@ -94,6 +98,7 @@ impl OwnReport {
             node: storage.map(|storage| storage.node.clone()),
             members: storage.map(|storage| storage.members.clone()).unwrap_or_default(),
             stored: storage.map(|storage| (storage.blobs.clone(), storage.replicas.clone())),
+            tables: storage.map(|storage| storage.tables.clone()),
             scrub: storage.map(|storage| storage.scrub.clone()).unwrap_or_default(),
             data: context.data.path().to_owned(),
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
@@ -161,8 +166,13 @@ impl OwnReport {
             let path = self.data.join(part.as_str());
             path.components().as_path().display().to_string()
         };
+        let sled_table_bytes = match &self.tables {
+            Some(tables) => tables.sled_bytes().await,
+            None => None,
+        };
         ProcessReport {
             services,
+            sled_table_bytes,
             disk_free_bytes: space.map(|space| space.free_bytes),
             full_directory: full.map(path_of),
             scrub: self.scrub_report(),
