@@ -26,7 +26,7 @@ pub struct NodeOptions {
     pub version: String,
     /// Maximum message size, in bytes.
     pub message_bytes_max: u64,
-    /// Maximum size of a message that is inlined in its log entry, in bytes. Larger ones are stored first.
+    /// Maximum total size of the messages that one log entry holds inline, in bytes. Larger ones are stored first.
     pub inline_blob_bytes_max: usize,
     /// CPU time budget of one SEARCH or FILTER.
     pub search_budget: Duration,

@@ -107,7 +107,7 @@ section! {
 
 section! {
     /// Outgoing mail from Sieve scripts: redirects, auto-replies and notifications. Storage nodes relay it through one
-    /// smarthost and need the same settings. `docs/install/installation.md` has a Postfix example.
+    /// smarthost and need the same settings. `docs/install/mta.md` has a Postfix example.
     Submission = "submission" {
         /// Smarthost, as host:port. If empty, scripts send nothing, and a message that would only be redirected is
         /// kept.
@@ -139,7 +139,7 @@ section! {
 
 section! {
     /// Spam training with rspamd: messages that users move into Junk are learned as spam, and those moved out as ham.
-    /// Storage nodes submit them and need the same settings. `docs/install/installation.md` has an example.
+    /// Storage nodes submit them and need the same settings. `docs/install/mta.md` has an example.
     Rspamd = "rspamd" {
         /// URL of the rspamd controller, such as "http://127.0.0.1:11334". Empty disables training. Whole messages are
         /// sent, so use https:// over untrusted networks.

@@ -35,7 +35,7 @@ section! {
         wal_segment_bytes: ByteSize = "64MiB" in "1MiB" to "4GiB";
         /// Maximum size of the records that the log writes with one fsync.
         wal_batch_bytes_max: ByteSize = "4MiB" in "64KiB" to "256MiB";
-        /// Maximum size of a message that is stored inline in its log entry; larger ones go to the blob store first.
+        /// Maximum total size of a command's messages that its log entry holds inline; larger ones go to the blob store first.
         inline_blob_bytes_max: ByteSize = "64KiB" in "0" to "64KiB";
         /// Size of a blob store segment.
         blob_segment_bytes: ByteSize = "128MiB" in "1MiB" to "4GiB";
