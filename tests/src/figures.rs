@@ -8,7 +8,7 @@
 //! [`repair`] measures how fast an empty node is refilled, and [`scaling`] how throughput grows with the number of nodes.
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
-//! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
+//! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at several times the capacity.
 //! [`backlog`] measures them beside busy deliveries, and [`wave`] follows idle sessions through an outage.
 //! [`writes`] measures the bytes that a delivery writes, and [`cold`] the disk operations of accounts that are not in memory.
 //! [`background`] measures cold reads beside a refill and a first backup.

@@ -1,4 +1,4 @@
-//! Mail checks at a quarter of the capacity, beside MTAs that work off a backlog. CPU quotas make the storage nodes the bottleneck.
+//! Mail checks at a quarter of the rate that a few clients reach, beside MTAs that work off a backlog. CPU quotas make the storage nodes the bottleneck.
 
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use super::cgroup::Cgroup;
 use super::checks::client::TIMEOUT;
 use super::checks::{self, Report};
-use super::overload::capacity;
 use super::percentile;
 use crate::cluster::timed;
 use crate::comparison::variant::account;
 use crate::{Access, lmtp, mail, wait};
 
 const CONNECTIONS: usize = 200;
+/// Too few clients to form a long queue.
+const FEW_CLIENTS: usize = 6;
 /// Accounts that only receive mail, so that the checks stay the same.
 const RECIPIENTS: usize = 50;
 
@@ -69,7 +70,7 @@ fn measure_one(options: &Options, program: &Path, report: Report<'_>) -> Result<
             .map_err(|error| format!("failed to move a server into its cgroup: {error}"))?;
     }
     let phase = Duration::from_secs(options.seconds);
-    let rate = capacity(access, 0, Instant::now() + phase / 3)? / 4.0;
+    let rate = rate_of_few_clients(access, Instant::now() + phase / 3)? / 4.0;
     // A node remembers its users for five seconds.
     wait::pass(Duration::from_secs(6));
     let receivers = Vec::from_iter(cluster.proxies[1..].iter().map(|proxy| proxy.access().lmtp));
@@ -146,4 +147,21 @@ fn deliveries(receivers: &[SocketAddr], options: &Options) -> f64 {
         delivered
     });
     f64::from(counts.iter().sum::<u32>()) / time.as_secs_f64()
+}
+
+/// Returns the checks per second that a few clients without pauses complete.
+fn rate_of_few_clients(access: &Access, end: Instant) -> Result<f64, String> {
+    let start = Instant::now();
+    let served = checks::open_loop(&[start; FEW_CLIENTS], |first, _| {
+        let numbers = (first..)
+            .step_by(FEW_CLIENTS)
+            .take_while(|_| Instant::now() < end);
+        numbers
+            .filter(|number| checks::check(access, *number, end).is_ok())
+            .count()
+    });
+    match served.iter().sum::<usize>() {
+        0 => Err("no check succeeded; raise --millicores".to_owned()),
+        served => Ok(served as f64 / (end - start).as_secs_f64()),
+    }
 }

@@ -126,11 +126,18 @@ pub fn await_idle(cluster: &Cluster) {
 /// Checks the mail of one of the accounts, as a polling client does.
 pub fn check(access: &Access, number: usize, deadline: Instant) -> Result<(), String> {
     let mut client = Client::login(access, &account(number % ACCOUNTS), deadline)?;
-    client.run("LIST \"\" *")?;
-    client.run("SELECT INBOX")?;
-    client.run("FETCH 1:* (UID FLAGS)")?;
-    client.run(&format!("FETCH {}:* BODY.PEEK[HEADER]", MESSAGES - 4))?;
-    client.run("LOGOUT")
+    commands().iter().try_for_each(|command| client.run(command))
+}
+
+/// Returns the commands of a check, after its login.
+pub fn commands() -> [String; 5] {
+    [
+        "LIST \"\" *".to_owned(),
+        "SELECT INBOX".to_owned(),
+        "FETCH 1:* (UID FLAGS)".to_owned(),
+        format!("FETCH {}:* BODY.PEEK[HEADER]", MESSAGES - 4),
+        "LOGOUT".to_owned(),
+    ]
 }
 
 /// Returns the times of Poisson arrivals between two instants, at a rate per second.

@@ -146,13 +146,14 @@ fn remaining(deadline: Instant) -> io::Result<Duration> {
     }
 }
 
-fn literal_size(line: &[u8]) -> Option<usize> {
+/// Returns the size of the literal that follows a line, if one does.
+pub(crate) fn literal_size(line: &[u8]) -> Option<usize> {
     let text = std::str::from_utf8(line.strip_suffix(b"}\r\n")?).ok()?;
     text.rsplit_once('{')?.1.parse().ok()
 }
 
 /// Returns the step that was refused, with the status and the response code.
-fn refusal(step: &str, line: &[u8]) -> String {
+pub(crate) fn refusal(step: &str, line: &[u8]) -> String {
     let line = String::from_utf8_lossy(line);
     let mut words = line.split_whitespace().skip(1);
     let status = words.next().unwrap_or_default();
@@ -160,7 +161,8 @@ fn refusal(step: &str, line: &[u8]) -> String {
     format!("{step}: {status} {}", code.unwrap_or("without a code"))
 }
 
-fn failure(error: io::Error) -> String {
+/// Returns the text by which an error is counted.
+pub(crate) fn failure(error: io::Error) -> String {
     match error.kind() {
         io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => TIMED_OUT.to_owned(),
         kind => format!("connection: {kind}"),
