@@ -1,21 +1,35 @@
-//! Takes a cluster of many storage nodes through the loss of a zone and a rolling restart, under load, and then compares all
+//! Takes a cluster of many storage nodes through the loss of a node and of a zone, and a rolling restart, under load, and then compares all
 //! acknowledged mail. Two runs of different sizes show what grows faster than the number of nodes.
 
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
 
 use super::BenchmarkResult;
-use crate::cluster::{Cluster, Plan};
+use super::portal::{Page, time_page};
+use crate::cluster::{Cluster, Plan, timed};
 use crate::comparison::variant::lift_limits;
 use crate::leaders::Leaders;
-use crate::ledger::{Ledger, Load, add_accounts};
+use crate::ledger::{Ledger, Load, add_accounts, address};
 use crate::network::Party;
-use crate::{Server, log, mail, usage, wait, watch};
+use crate::ports::free_address;
+use crate::{Scratch, Server, lmtp, log, mail, usage, wait, watch};
 
 const ZONES: usize = 3;
 /// A step that takes longer counts as a hang.
 const STEP_TIME_MAX: Duration = Duration::from_secs(300);
 /// Longer than a leader waits before it hands its group to the preferred replica.
 const QUIET_TIME: Duration = Duration::from_secs(10);
+const BACKUP_TIME_MAX: Duration = Duration::from_hours(1);
+/// The LMTP connections of the first deliveries.
+const FILLING_CONNECTIONS: usize = 32;
+/// The console's home page, the list of domains, and the first page of one.
+const CONSOLE_PAGES: &Page = &[
+    ("site", None),
+    ("domains?largest=true&limit=10", Some(10)),
+    ("domains/domain1.example", None),
+    ("domains/domain1.example/accounts?order=address&limit=1", Some(1)),
+];
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
@@ -39,6 +53,12 @@ pub struct Options {
     /// Drain each node for its restart, as in an upgrade.
     #[arg(long)]
     pub drain: bool,
+    /// Also back the cluster up, before the load begins and beside it.
+    #[arg(long)]
+    pub backup: bool,
+    /// First deliver a message to one in this many accounts.
+    #[arg(long, value_name = "N")]
+    pub mail_every: Option<NonZeroUsize>,
 }
 
 /// Runs the trial and reports its figures.
@@ -49,19 +69,19 @@ pub struct Options {
 /// # Panics
 /// If a server does not come up, or rejects a command.
 pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let report = |name: &str, value| {
+    let report = |name: &str, value: String| {
         report(BenchmarkResult {
             name: name.to_owned(),
             value,
             aim: "",
         })
     };
-    let (mut cluster, period) = (
-        log::timed("starting", || start(options)),
-        Duration::from_secs(options.seconds),
-    );
+    let period = Duration::from_secs(options.seconds);
+    let backups = Scratch::new();
+    let api = free_address();
+    let mut cluster = log::timed("starting", || start(options, &backups, api));
     await_rest(&cluster.nodes[0])?;
-    log::timed("adding accounts", || add_accounts(&cluster, options.accounts));
+    fill(&cluster, options, &report)?;
     await_rest(&cluster.nodes[0])?;
     report(
         "CPU of an idle node, in cores",
@@ -77,6 +97,13 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let ledger = Ledger::begin(&cluster.proxies, load);
     wait::pass(period);
     report("without a fault", ledger.take_figures());
+    report("highest memory use of a node", peak_memory(&cluster));
+    cluster.nodes[1].kill();
+    wait::pass(period);
+    report("without a node", ledger.take_figures());
+    cluster.revive_nodes();
+    await_rest(&cluster.nodes[0])?;
+    report("return of the node", ledger.take_figures());
     cluster
         .nodes
         .iter_mut()
@@ -104,26 +131,72 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let all: u64 = moves.values().sum();
     report("moves of leaders", format!("{all}; at most {most} of one"));
 
-    let peak = cluster
-        .nodes
-        .iter()
-        .map(|node| usage::peak_memory_bytes(node.pid()))
-        .max();
     report(
         "highest memory use of a node since its restart",
-        format!("{} MiB", peak.unwrap_or(0) >> 20),
+        peak_memory(&cluster),
     );
+    await_rest(&cluster.nodes[0])?;
+    time_operator(&cluster.nodes[0], api, &report)?;
+    report("beside those", ledger.take_figures());
     report(
         "acknowledged messages, all found unchanged",
         ledger.end().compare(cluster.access())?.to_string(),
     );
-    await_rest(&cluster.nodes[0])?;
-    let (_, took) = crate::cluster::timed(|| cluster.nodes[0].administer(&["doctor"], ""));
-    report("facteur doctor", format!("{:.1} s", took.as_secs_f64()));
     Ok(())
 }
 
-fn start(options: &Options) -> Cluster {
+/// Adds the accounts and their first mail, and makes the first backup.
+fn fill(cluster: &Cluster, options: &Options, report: &dyn Fn(&str, String)) -> Result<(), String> {
+    let seconds = |time: Duration| format!("{} s", time.as_secs());
+    let ((), time) = timed(|| add_accounts(cluster, options.accounts));
+    report("adding the accounts", seconds(time));
+    if let Some(every) = options.mail_every {
+        let deliver = |first: usize| {
+            let mut session = lmtp::Session::connect(cluster.access().lmtp)?;
+            let numbers = (0..options.accounts).step_by(every.get()).skip(first);
+            numbers.step_by(FILLING_CONNECTIONS).try_for_each(|number| {
+                session.deliver(&address(number), &mail::large_message("First", 4_000))
+            })
+        };
+        let (delivered, time) = timed(|| {
+            let starts = [Instant::now(); FILLING_CONNECTIONS];
+            super::checks::open_loop(&starts, |first, _| deliver(first))
+        });
+        let delivered: std::io::Result<()> = delivered.into_iter().collect();
+        delivered.map_err(|error| format!("failed to deliver a message: {error}"))?;
+        report("their first mail", seconds(time));
+    }
+    if options.backup {
+        let backup = cluster.nodes[0].admin_command(&["backup"]);
+        let (_, time) = timed(|| backup.within(BACKUP_TIME_MAX).succeed());
+        report("backup", seconds(time));
+    }
+    Ok(())
+}
+
+/// Times what an operator does first.
+fn time_operator(node: &Server, api: SocketAddr, report: &dyn Fn(&str, String)) -> Result<(), String> {
+    let (ended, time) = timed(|| node.administer(&["doctor"], ""));
+    report("facteur doctor", format!("{time:.1?}, {}", ended.status));
+    if !ended.status.success() {
+        log::info(&ended.text());
+    }
+    let token = node.admin_ok(&["token", "add", "console", "--role", "read-only"]);
+    let time = time_page(node, api, token.trim(), CONSOLE_PAGES);
+    let time = time.map_err(|error| format!("failed to read the console's pages: {error}"))?;
+    report("the console's first pages", format!("{time:.1?}"));
+    Ok(())
+}
+
+fn peak_memory(cluster: &Cluster) -> String {
+    let peaks = cluster
+        .nodes
+        .iter()
+        .map(|node| usage::peak_memory_bytes(node.pid()));
+    format!("{} MiB", peaks.max().unwrap_or(0) >> 20)
+}
+
+fn start(options: &Options, backups: &Scratch, api: SocketAddr) -> Cluster {
     let plan = Plan {
         nodes: options.nodes,
         proxies: 2,
@@ -135,14 +208,21 @@ fn start(options: &Options) -> Cluster {
             .slow_elections()
             .set("server", "memory_budget_bytes", "\"768MiB\"")
             .set("storage", "groups", &options.groups.to_string());
-        match party {
-            Party::Node(index) => server.set("storage", "engine", "\"fjall\"").set(
-                "cluster",
-                "zone",
-                &format!("\"zone-{}\"", index % ZONES),
-            ),
-            Party::Proxy(_) | Party::Clients => server,
+        let Party::Node(index) = party else {
+            return server;
+        };
+        let mut server = server.set("storage", "engine", "\"fjall\"").set(
+            "cluster",
+            "zone",
+            &format!("\"zone-{}\"", index % ZONES),
+        );
+        if options.backup {
+            server = server.set("backup", "destination", &format!("{:?}", backups.path()));
         }
+        if index == 0 {
+            server = server.set("listen", "api", &format!("[\"{api}\"]"));
+        }
+        server
     })
 }
 

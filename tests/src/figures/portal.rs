@@ -23,7 +23,7 @@ const ACCOUNTS: usize = 20;
 /// Number of removed accounts in the domain.
 const REMOVED: usize = 2;
 /// The paths of a page's requests, and the length of the list that each returns.
-type Page = [(&'static str, Option<usize>)];
+pub(super) type Page = [(&'static str, Option<usize>)];
 const PORTAL_PAGE: &Page = &[
     ("domains/acme.example", None),
     ("domains/acme.example/accounts", Some(ACCOUNTS)),
@@ -138,32 +138,31 @@ impl Site {
             token: token.trim().to_owned(),
         }
     }
+}
 
-    /// Returns the time of the page's requests, one after the other, without that of the TLS handshake.
-    fn time_page(&self, page: &Page) -> io::Result<Duration> {
-        let Self { server, api, token } = self;
-        let stream = Stream::connect(*api, wait::LIMIT)?.secure(&server.certificates().client())?;
-        let (mut connection, started) = (BufReader::new(stream), Instant::now());
-        for &(path, length) in page {
-            let request =
-                format!("GET /v1/{path} HTTP/1.1\r\nHost: {api}\r\nAuthorization: Bearer {token}\r\n\r\n");
-            connection.get_mut().write_all(request.as_bytes())?;
-            connection.get_mut().flush()?;
-            let response = HttpMessage::read(&mut connection)?;
-            let body: Value = serde_json::from_str(&response.body)?;
-            if !response.start.contains(" 200") || body["items"].as_array().map(Vec::len) != length {
-                return Err(io::Error::other(format!("{path}: {}: {body}", response.start)));
-            }
+/// Returns the time of a page's requests, one after the other, without that of the TLS handshake.
+pub(super) fn time_page(server: &Server, api: SocketAddr, token: &str, page: &Page) -> io::Result<Duration> {
+    let stream = Stream::connect(api, wait::LIMIT)?.secure(&server.certificates().client())?;
+    let (mut connection, started) = (BufReader::new(stream), Instant::now());
+    for &(path, length) in page {
+        let request =
+            format!("GET /v1/{path} HTTP/1.1\r\nHost: {api}\r\nAuthorization: Bearer {token}\r\n\r\n");
+        connection.get_mut().write_all(request.as_bytes())?;
+        connection.get_mut().flush()?;
+        let response = HttpMessage::read(&mut connection)?;
+        let body: Value = serde_json::from_str(&response.body)?;
+        if !response.start.contains(" 200") || body["items"].as_array().map(Vec::len) != length {
+            return Err(io::Error::other(format!("{path}: {}: {body}", response.start)));
         }
-        Ok(started.elapsed())
     }
+    Ok(started.elapsed())
 }
 
 fn median_page_times(sites: &[Site; 2], page: &Page, pages: u32) -> io::Result<[Duration; 2]> {
     let mut times = [Vec::new(), Vec::new()];
     for _ in 0..pages {
         for (site, times) in sites.iter().zip(&mut times) {
-            times.push(site.time_page(page)?);
+            times.push(time_page(&site.server, site.api, &site.token, page)?);
         }
     }
     Ok(times.map(|mut times| {
