@@ -9,6 +9,7 @@ mod distortions;
 mod engines;
 mod environment;
 mod full_disk;
+mod gone_clients;
 mod missing_files;
 mod power;
 mod progress;

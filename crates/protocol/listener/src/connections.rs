@@ -71,12 +71,17 @@ impl Connections {
         }
     }
 
-    /// Passes every new connection of a listener to `serve`, until shutdown.
+    /// Passes the new connections of a listener to `serve`, until shutdown. While [`receive`](Self::receive) refuses some for lack of
+    /// CPU, it leaves most in the kernel's backlog.
     pub async fn accept(&self, listener: &Listener, mut serve: impl FnMut(Box<dyn ByteStream>, Peer)) {
         loop {
+            let accept = async {
+                self.load.cpu.pace_accept().await;
+                listener.accept().await
+            };
             let accepted = tokio::select! {
                 () = self.drain.begun() => return,
-                accepted = listener.accept() => accepted,
+                accepted = accept => accepted,
             };
             match accepted {
                 Ok((stream, peer)) => serve(stream, peer),

@@ -12,6 +12,7 @@
 mod admission;
 mod client;
 mod connections;
+mod cpu_gate;
 mod deflate;
 mod drain;
 mod environment;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use throttle::{AdmissionQueue, Wait, WaitLog};
+use throttle::{Wait, WaitLog};
 use tokio::runtime::Handle;
 
+use crate::cpu_gate::CpuGate;
 use crate::limit::Limit;
 
 /// Reports whether the storage backlog is too large to admit new connections.
@@ -14,7 +15,7 @@ pub type OverloadSignal = Arc<dyn Fn() -> bool + Send + Sync>;
 /// The memory buffered by all connections, the queue for the CPU, and the storage backlog.
 pub struct Load {
     buffers: Arc<Buffers>,
-    cpu: AdmissionQueue,
+    pub(crate) cpu: CpuGate,
     /// Reports whether the storage is overloaded.
     pub storage: Option<OverloadSignal>,
     storage_waits: WaitLog,
@@ -47,8 +48,7 @@ impl Load {
                 bytes_max: buffered_max,
                 waits: WaitLog::default(),
             }),
-            // The limit on connections bounds the number of those that wait.
-            cpu: AdmissionQueue::fixed(workers, usize::MAX),
+            cpu: CpuGate::new(workers),
             storage: None,
             storage_waits: WaitLog::default(),
         }
@@ -66,18 +66,6 @@ impl Load {
             return Some(Limit::StorageRequests);
         }
         None
-    }
-
-    /// Lets a new connection wait for the tasks that are ready to run. Only one connection for each worker thread does so at a
-    /// time, so they get in the more slowly the busier the runtime is.
-    pub(crate) async fn wait_for_cpu(&self) -> Result<(), Limit> {
-        let _place = self.cpu.enter().await.map_err(|_| Limit::Cpu)?;
-        tokio::task::yield_now().await;
-        Ok(())
-    }
-
-    pub(crate) fn lacks_cpu(&self) -> bool {
-        self.cpu.is_shedding()
     }
 
     /// Returns the log of the connections that were refused for lack of CPU.

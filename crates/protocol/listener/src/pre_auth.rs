@@ -44,7 +44,7 @@ pub struct PreAuthConnection {
 
 impl Connections {
     /// Admits a connection, or sends it a rejection reply (after the handshake, for implicit TLS). Returns `None` for a
-    /// health check or during shutdown.
+    /// health check, for a client that has gone before its handshake, or during shutdown.
     ///
     /// # Errors
     ///
@@ -68,7 +68,7 @@ impl Connections {
             |limit| self.record_rejection(accept_options.metrics, limit, accept_options.protocol, &client);
         let before_login = |permit| Ok((permit, self.admission.before_login(&client)?));
         let permits = match permit.and_then(before_login) {
-            Ok(permits) => self.load.wait_for_cpu().await.map(|()| permits),
+            Ok(permits) => self.load.cpu.pass().await.map(|()| permits),
             Err(limit) => Err(limit),
         };
         let (permit, before_login) = match permits {
@@ -79,6 +79,9 @@ impl Connections {
                 return Err(ServeError::TooMany);
             }
         };
+        if has_abandoned_handshake(&*stream, &security) {
+            return Ok(None);
+        }
         let protected = tokio::select! {
             protected = Box::pin(security.protect(stream, accept_options.handshake_max)) => protected,
             // Unauthenticated connections have nothing to lose, so close them immediately.
@@ -99,13 +102,18 @@ impl Connections {
     }
 
     async fn refuse(&self, stream: Box<dyn ByteStream>, security: Security, text: Vec<u8>) {
-        // The handshake costs a large part of what serving the client would.
-        if matches!(security, Security::Implicit(_)) && self.load.lacks_cpu() {
-            return;
-        }
         let Some(_permit) = self.begin_refusal() else {
             return;
         };
+        // The handshake costs a large part of what serving the client would, so it gets only spare CPU time.
+        if matches!(security, Security::Implicit(_))
+            && (self.load.cpu.is_shedding() || self.load.cpu.pass().await.is_err())
+        {
+            return;
+        }
+        if has_abandoned_handshake(&*stream, &security) {
+            return;
+        }
         let Ok((stream, _)) = security.protect(stream, REFUSAL_HANDSHAKE_MAX).await else {
             return;
         };
@@ -113,4 +121,9 @@ impl Connections {
         transport.output().extend_from_slice(&text);
         transport.close().await;
     }
+}
+
+/// A client that has closed its sending side cannot finish a handshake. Without TLS, it may still expect responses.
+fn has_abandoned_handshake(stream: &dyn ByteStream, security: &Security) -> bool {
+    matches!(security, Security::Implicit(_)) && stream.has_stopped_sending()
 }

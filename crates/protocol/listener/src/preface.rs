@@ -177,6 +177,10 @@ impl ByteStream for PrefacedStream {
     fn is_reset(&self) -> bool {
         self.stream.is_reset()
     }
+
+    fn has_stopped_sending(&self) -> bool {
+        self.stream.has_stopped_sending()
+    }
 }
 
 #[cfg(test)]

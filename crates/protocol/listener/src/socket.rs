@@ -27,6 +27,18 @@ pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
     Ok(ready? == 0)
 }
 
+/// A read would show the peer's FIN only after the input that precedes it.
+#[cfg(target_os = "linux")]
+pub(crate) fn has_stopped_sending(stream: &tokio::net::TcpStream) -> io::Result<bool> {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    let ready = poll(
+        &mut [PollFd::new(stream, PollFlags::RDHUP)],
+        Some(&Timespec::default()),
+    );
+    Ok(ready? > 0)
+}
+
 /// A bound socket that accepts connections from clients or MTAs.
 #[derive(Debug)]
 pub enum Listener {

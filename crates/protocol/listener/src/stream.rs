@@ -25,6 +25,11 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {
         false
     }
 
+    /// Returns whether the peer has closed its sending side or reset the connection, even if some of its input is unread.
+    fn has_stopped_sending(&self) -> bool {
+        false
+    }
+
     /// Removes the compression layer, and returns the inner stream with any uncompressed bytes already received.
     /// Returns `None` if there is no such layer.
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {
@@ -61,6 +66,15 @@ impl ByteStream for tokio::net::TcpStream {
 
     fn is_reset(&self) -> bool {
         self.peer_addr().is_err()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn has_stopped_sending(&self) -> bool {
+        crate::socket::has_stopped_sending(self)
+            .inspect_err(
+                |error| tracing::debug!(%error, "failed to check whether a peer has closed its socket"),
+            )
+            .unwrap_or(false)
     }
 }
 
@@ -105,6 +119,10 @@ impl ByteStream for Box<dyn ByteStream> {
 
     fn is_reset(&self) -> bool {
         (**self).is_reset()
+    }
+
+    fn has_stopped_sending(&self) -> bool {
+        (**self).has_stopped_sending()
     }
 
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {
