@@ -46,13 +46,15 @@ impl EmailService {
         account: AccountId,
         emails: Vec<(EmailId, Unstamped)>,
     ) -> Result<HashMap<EmailId, Stamp>, StoreError> {
-        let messages = emails.iter().map(|(id, email)| (*id, email.message)).collect();
+        let unknown = emails.iter().filter(|(_, email)| email.known.is_none());
+        let messages = unknown.map(|(id, email)| (*id, email.message)).collect();
         let stamps = self.derive(account, messages, |id, summary| Stamp {
             thread: ThreadId::of(summary.thread_keys().first(), id),
             has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
         });
         let mut stamps: HashMap<_, _> = stamps.await?.into_iter().collect();
         for (id, email) in emails {
+            stamps.extend(email.known.map(|stamp| (id, stamp)));
             if let Some((thread, stamp)) = email.joined_thread.zip(stamps.get_mut(&id)) {
                 stamp.thread = thread;
             }

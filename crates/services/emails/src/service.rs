@@ -12,6 +12,7 @@ use mailstore::emails::{ObjectChanges, ObjectType, Selection, Snapshot, State};
 use mailstore::message::EmailId;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -26,6 +27,10 @@ use crate::views::{Viewer, Views};
 const INDEXING_TIME_MAX: Duration = Duration::from_secs(5);
 /// Number of Emails from which work on a view leaves the runtime's threads.
 pub(crate) const MANY_EMAILS: usize = 1_000;
+/// One summary takes about as many bytes as this many Emails in the index.
+const INDEXED_EMAILS_PER_SUMMARY: usize = 64;
+/// So few summaries are read without asking whether the index is cheaper.
+const FEW_SUMMARIES: usize = 16;
 
 /// The exclusive use of an account's view.
 pub(crate) type HeldView = OwnedMutexGuard<View>;
@@ -149,6 +154,9 @@ impl EmailService {
         let account = viewer.account;
         let until = Instant::now() + INDEXING_TIME_MAX;
         let mut view = self.latest(viewer).await?;
+        if viewer.scope.is_some() && view.unknown_stamps() > FEW_SUMMARIES {
+            view = Box::pin(self.use_owners_index(account, view)).await?;
+        }
         while !view.is_indexed() {
             if Instant::now() > until {
                 return Err(StoreError::unavailable("the account is still being indexed"));
@@ -167,35 +175,76 @@ impl EmailService {
         Ok(view)
     }
 
-    /// Returns the view, with everything that was committed before the call.
-    async fn latest(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
-        let view = self.views.lock().get(viewer);
-        self.catch_up(viewer, view.lock_owned().await).await
-    }
-
-    async fn catch_up(&self, viewer: &Viewer, mut view: HeldView) -> Result<HeldView, StoreError> {
-        let account = viewer.account;
-        let now = self.store.read_account(account, |rows| {
-            Ok((tables::account(rows)?.modseq, read::email_index(rows)?))
-        });
-        let now = now.await;
-        if now
-            .as_ref()
-            .is_ok_and(|(modseq, header)| view.is_at(*modseq, header))
-        {
+    /// Gives the view of a scope the stamps that the owner's index has, if reading it costs less than their summaries.
+    ///
+    /// An owner who does not use JMAP has no index, or an old one. A reader who lacks most of the account then has it updated, so that
+    /// the next load reads no summary.
+    async fn use_owners_index(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+        let mailboxes = self
+            .store
+            .read_account(account, |rows| Ok(read::mailboxes(rows)?));
+        let messages: usize = mailboxes
+            .await?
+            .iter()
+            .map(|mailbox| mailbox.messages as usize)
+            .sum();
+        if view.unknown_stamps() * INDEXED_EMAILS_PER_SUMMARY < messages {
             return Ok(view);
         }
-        let refreshed = match now {
-            Ok(_) => {
-                self.store
-                    .read_messages(account, u64::MAX, move |rows| {
-                        view.refresh(rows).map(|is_loaded| (view, is_loaded))
-                    })
-                    .await
+        view = self.adopt_stamps(account, view).await?;
+        if view.unknown_stamps() < MANY_EMAILS || view.len() * 2 < messages {
+            return Ok(view);
+        }
+        if let Err(error) = self.current(&account.into()).await {
+            tracing::debug!(%account, %error, "failed to index an account for its reader; reading the remaining summaries");
+        }
+        self.adopt_stamps(account, view).await
+    }
+
+    async fn adopt_stamps(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+        let adopt = move |rows: &dyn ReadRows| view.adopt_stamps(rows).map(|()| view);
+        self.store.read_messages(account, u64::MAX, adopt).await
+    }
+
+    /// Returns the view, with everything that was committed before the call.
+    async fn latest(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
+        let (view, former) = self.views.lock().get(viewer);
+        let view = view.lock_owned().await;
+        match former {
+            Some(former) if view.version().is_none() => {
+                let former = former.lock_owned().await;
+                self.refresh(viewer, view, Some(former)).await
             }
-            Err(error) => Err(error),
-        };
-        let refreshed = refreshed.map(|(view, is_loaded)| {
+            Some(_) | None => self.catch_up(viewer, view).await,
+        }
+    }
+
+    async fn catch_up(&self, viewer: &Viewer, view: HeldView) -> Result<HeldView, StoreError> {
+        let now = self.store.read_account(viewer.account, |rows| {
+            Ok((tables::account(rows)?.modseq, read::email_index(rows)?))
+        });
+        let (modseq, header) = now.await.inspect_err(|_| self.views.lock().remove(viewer))?;
+        if view.is_at(modseq, &header) {
+            Ok(view)
+        } else {
+            self.refresh(viewer, view, None).await
+        }
+    }
+
+    /// Applies the account's changes to a view, or to a copy of that of the reader's former scope.
+    async fn refresh(
+        &self,
+        viewer: &Viewer,
+        mut view: HeldView,
+        former: Option<HeldView>,
+    ) -> Result<HeldView, StoreError> {
+        let refreshed = self.store.read_messages(viewer.account, u64::MAX, move |rows| {
+            if let Some(former) = former {
+                view.continue_from(&former);
+            }
+            view.refresh(rows).map(|is_loaded| (view, is_loaded))
+        });
+        let refreshed = refreshed.await.map(|(view, is_loaded)| {
             self.loads.fetch_add(is_loaded.into(), Ordering::Relaxed);
             view
         });

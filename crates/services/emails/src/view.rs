@@ -61,8 +61,11 @@ pub(crate) struct View {
 pub(crate) struct Unstamped {
     pub(crate) message: Listed,
     pub(crate) joined_thread: Option<ThreadId>,
+    /// Its stamp in the owner's index, which saves the view of a scope from reading the content.
+    pub(crate) known: Option<Stamp>,
 }
 
+#[derive(Clone)]
 pub(crate) struct MailboxEntry {
     pub(crate) stored: Mailbox,
     is_subscribed: bool,
@@ -72,7 +75,7 @@ pub(crate) struct MailboxEntry {
     pub(crate) messages: BTreeMap<Uid, EmailId>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Entry {
     /// Its stamp and digest in the index.
     indexed: Option<(Stamp, u64)>,

@@ -293,8 +293,11 @@ impl Node {
         if scope.0.is_empty() {
             return Err(Rejection::NoSuchAccount.into());
         }
-        let scope = Some(Arc::new(scope));
-        Ok(Viewer { account, scope })
+        Ok(Viewer {
+            account,
+            reader: caller.actor,
+            scope: Some(Arc::new(scope)),
+        })
     }
 
     fn check_finalized(&self) -> Result<(), StoreError> {

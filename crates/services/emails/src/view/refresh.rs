@@ -166,6 +166,7 @@ impl View {
                 Some(Unstamped {
                     message: Listed::of(mailbox, record),
                     joined_thread: record.joined_thread,
+                    known: None,
                 }),
             );
         }

@@ -6,9 +6,12 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use mailstore::StoreError;
 use mailstore::emails::index::{Change, ChangeKind, IndexUpdate};
 use mailstore::emails::{ObjectId, ObjectType, Scope, State};
 use mailstore::message::{EmailId, ThreadId};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::View;
@@ -18,6 +21,7 @@ const CHANGES_MAX: usize = 8_192;
 /// The memory that the hashes of an Email and its thread take.
 const HASH_BYTES: usize = 60;
 
+#[derive(Clone)]
 pub(crate) struct SharedIndex {
     pub(super) scope: Arc<Scope>,
     /// The hash of each object, by the number of its type.
@@ -41,6 +45,50 @@ impl SharedIndex {
 }
 
 impl View {
+    /// Starts from the view of the reader's former scope, if only mailboxes have come or gone. A refresh must follow.
+    pub(crate) fn continue_from(&mut self, former: &Self) {
+        let (Some(new), Some(old)) = (&self.shared, &former.shared) else {
+            return;
+        };
+        let scope = Arc::clone(&new.scope);
+        let rights = || old.scope.0.iter().map(|(id, old)| (old, scope.0.get(id)));
+        if !rights().all(|(old, new)| new.is_none_or(|new| new == old)) {
+            return;
+        }
+        let has_shrunk = rights().any(|(_, new)| new.is_none());
+        let mut shared = SharedIndex { scope, ..old.clone() };
+        // Other readers of the new scope must not find the history of a mailbox that they have never seen.
+        if has_shrunk {
+            shared.log.clear();
+        }
+        *self = Self {
+            mailboxes: former.mailboxes.clone(),
+            emails: former.emails.clone(),
+            threads: former.threads.clone(),
+            indexed_mailboxes: former.indexed_mailboxes.clone(),
+            changed: former.changed.clone(),
+            uncounted: former.uncounted.clone(),
+            sort_keys: None,
+            shared: Some(shared),
+            ..*former
+        };
+    }
+
+    /// Returns the number of Emails whose content would have to be read for their stamps.
+    pub(crate) fn unknown_stamps(&self) -> usize {
+        let unstamped = self.changed.values().flatten();
+        unstamped.filter(|email| email.known.is_none()).count()
+    }
+
+    /// Takes the stamps of new Emails from the owner's index. All copies of an Email have the same stamp, so no hidden one shows in it.
+    pub(crate) fn adopt_stamps(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
+        Ok(read::indexed_emails(rows, &mut |email| {
+            if let Some(Some(unstamped)) = self.changed.get_mut(&email.id) {
+                unstamped.known = Some(email.stamp);
+            }
+        })?)
+    }
+
     /// Takes the place of committing an update.
     pub(super) fn record_shared(&mut self, update: &IndexUpdate) {
         let Some(mut shared) = self.shared.take() else {

@@ -1,9 +1,10 @@
 //! A reader costs what an owner costs.
 
 use futures::future::join_all;
-use serde_json::json;
+use replicas::ReadKind;
+use serde_json::{Value, json};
 
-use super::super::{Site, User};
+use super::super::{Site, User, text};
 use super::Events;
 use crate::sharing_fixture::ADA;
 use crate::slots_fixture::until;
@@ -113,4 +114,150 @@ async fn idle_reader_loads_no_view_and_hears_only_of_visible_changes() {
     for _ in 0..5 {
         assert_eq!(events.arrived().await, [json!(null); 0]);
     }
+}
+
+/// Returns a server whose owner has 1,100 different Emails in `Junk`, a reader of that mailbox, and the owner's ID.
+async fn with_large_share() -> (Site, User, String) {
+    let mut site = Site::new(1).await;
+    for batch in 0..11 {
+        let messages = (0..100).map(|number| {
+            let message = format!("Subject: {number}\r\nReferences: <{batch}@example.org>\r\n\r\n");
+            format!(" {{{}+}}\r\n{message}", message.len())
+        });
+        site.imap
+            .ok(&format!("APPEND Junk{}", messages.collect::<String>()))
+            .await;
+    }
+    let owner = site.user.0.account().await.expect("a session");
+    let reader = add_reader(&mut site, ADA).await;
+    (site, reader, owner)
+}
+
+/// The owner has never used JMAP, so the reader's first visit has to index the account.
+#[tokio::test(start_paused = true)]
+async fn cold_reader_reads_no_summary_and_finds_the_same_threads() {
+    let (mut site, mut reader, owner) = with_large_share().await;
+    let get = json!({ "accountId": owner, "ids": [] });
+    let threads = json!({ "accountId": owner, "collapseThreads": true });
+    let state = reader.ok("Thread/get", get.clone()).await["state"].take();
+    let first = reader.query(threads.clone()).await;
+    assert_eq!(first.len(), 11);
+
+    site.world.cut_power("node-1").await;
+    site.world.boot("node-1").await.expect("booted");
+    let is_served = async || {
+        let answer = reader.call("Thread/get", get.clone()).await;
+        answer["state"].is_string().then_some(answer)
+    };
+    assert_eq!(until("the node", is_served).await["state"], state);
+    assert_eq!(reader.query(threads).await, first);
+    let counts = site.world.first_running().content.read_counts();
+    let reads = [ReadKind::Summary, ReadKind::Page].map(|kind| counts.reads(kind));
+    assert_eq!(reads, [0, 0]);
+}
+
+/// What one user is told of an account.
+struct Watcher {
+    user: User,
+    events: Events,
+    states: Vec<Value>,
+}
+
+impl Watcher {
+    const TYPES: [&str; 3] = ["Mailbox", "Thread", "Email"];
+
+    async fn new(mut user: User, account: &str) -> Self {
+        let mut states = Vec::new();
+        for of in Self::TYPES {
+            let get = json!({ "accountId": account, "ids": [] });
+            states.push(user.ok(&format!("{of}/get"), get).await["state"].take());
+        }
+        let events = Events::of(&mut user).await;
+        Self { user, events, states }
+    }
+
+    /// Returns the types of the events, the changes since the last call, the mailboxes and the Emails.
+    async fn observe(&mut self, account: &str) -> Vec<Value> {
+        let events = self.events.arrived().await;
+        let pushed = ["Mailbox", "Thread", "Email", "EmailDelivery"]
+            .map(|of| events.iter().any(|event| event[account][of].is_string()));
+        let mut seen = vec![json!(pushed)];
+        for (of, state) in Self::TYPES.into_iter().zip(&mut self.states) {
+            let since = json!({ "accountId": account, "sinceState": state });
+            let mut changes = self.user.ok(&format!("{of}/changes"), since).await;
+            *state = changes["newState"].take();
+            seen.extend(["created", "updated", "destroyed"].map(|list| changes[list].take()));
+        }
+        let properties = [
+            "name",
+            "parentId",
+            "role",
+            "totalEmails",
+            "unreadEmails",
+            "totalThreads",
+        ];
+        let get = json!({ "accountId": account, "properties": properties });
+        seen.push(self.user.ok("Mailbox/get", get).await["list"].take());
+        let ids = self.user.query(json!({ "accountId": account })).await;
+        let get = json!({ "accountId": account, "ids": ids });
+        seen.push(self.user.ok("Email/get", get).await["list"].take());
+        // In a shared account, the ID of a mailbox ends with the account's.
+        let suffix = format!("-{}", &account[1..]);
+        let plain =
+            |value: &Value| serde_json::from_str(&value.to_string().replace(&suffix, "")).expect("JSON");
+        seen.iter().map(plain).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_of_everything_is_told_what_the_owner_is_told_and_loads_as_little() {
+    let mut site = Site::new(1).await;
+    let account = site.user.0.account().await.expect("a session");
+    let reader = add_reader(&mut site, ADA).await;
+    let mailboxes = site.user.ok("Mailbox/get", json!({})).await["list"].take();
+    for mailbox in mailboxes.as_array().expect("mailboxes") {
+        let name = text(&mailbox["name"]).replace("Inbox", "INBOX");
+        site.imap.ok(&format!("SETACL {name} {ADA} lrswipkxte")).await;
+    }
+    let mut owner = Watcher::new(User::start(&site.world), &account).await;
+    let mut reader = Watcher::new(reader, &account).await;
+    let before = view_loads(&site.world);
+    let message = "Subject: plan\r\nReferences: <plan@example.org>\r\n\r\n";
+    let append = format!("APPEND Junk {{{}+}}\r\n{message}", message.len());
+    for command in [
+        append.as_str(),
+        "CREATE Junk/One",
+        "CREATE Junk/Two",
+        &append,
+        "SELECT Junk",
+        "STORE 1 +FLAGS (\\Seen)",
+        "COPY 1 Junk/One",
+        "MOVE 2 Junk/Two",
+        "RENAME Junk/One Junk/Three",
+        "DELETE Junk/Two",
+        "CREATE Junk/Four",
+    ] {
+        site.imap.ok(command).await;
+        let expected = owner.observe(&account).await;
+        assert_eq!(reader.observe(&account).await, expected, "{command}");
+        assert_eq!(view_loads(&site.world), before, "{command}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_folder_of_one_reader_leaves_the_view_of_another_alone() {
+    let (mut site, mut one, owner) = with_large_share().await;
+    let mut other = add_reader(&mut site, "other@example.org").await;
+    let get = json!({ "accountId": owner });
+    let state = other.ok("Mailbox/get", get.clone()).await["state"].take();
+    one.ok("Mailbox/get", get.clone()).await;
+    let before = view_loads(&site.world);
+    for number in 0..10 {
+        site.imap.ok(&format!("CREATE New{number}")).await;
+        site.imap.ok(&format!("SETACL New{number} {ADA} lr")).await;
+        let listed = one.ok("Mailbox/get", get.clone()).await["list"].take();
+        assert_eq!(listed.as_array().map(Vec::len), Some(number + 2));
+        assert_eq!(other.ok("Mailbox/get", get.clone()).await["state"], state);
+    }
+    assert_eq!(view_loads(&site.world), before);
 }
