@@ -10,7 +10,7 @@ OTHER_ENCRYPTION = ["ed42646", "f63cc04"]
 
 
 def generations(data: Path) -> dict[Path, str]:
-    """Returns each generation of files, of which a rebuild starts a new one, and the first word of its engine's marker."""
+    """Returns each generation of files (a rebuild starts a new one), and the first word of its engine's marker."""
     found = data.glob("tables/**/shelf-*/generation-*")
     return {path: (path.parent / "marker").read_text().split()[0] for path in found}
 

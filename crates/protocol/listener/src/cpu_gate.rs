@@ -82,7 +82,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use tokio::task::JoinSet;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -95,7 +95,7 @@ mod tests {
 
     /// Returns how many connections a listener accepts before its first pause, up to a thousand.
     async fn accepted_at_once(gate: &CpuGate) -> usize {
-        let began = Instant::now();
+        let began = tokio::time::Instant::now();
         for accepted in 0..1000 {
             gate.pace_accept().await;
             if began.elapsed() > Duration::ZERO {
@@ -143,7 +143,7 @@ mod tests {
         drop(overload(&gate).await);
         let admitted = Arc::new(AtomicUsize::new(0));
         let mut newcomers = JoinSet::new();
-        let began = Instant::now();
+        let began = tokio::time::Instant::now();
         while began.elapsed() < Duration::from_secs(60) {
             gate.pace_accept().await;
             assert!(gate.is_shedding(), "the pacing lapsed");
