@@ -33,6 +33,7 @@ NOTHING_TO_SHOW = {
     "storage / Backup size / A": "nothing is backed up",
     "storage / Backup health / A": "nothing is backed up",
     "storage / Backup failures / A": "nothing is backed up",
+    "storage / First backups / A": "nothing is backed up",
     "storage / Mail in each tier / B": "nothing is offloaded",
     "storage / Offload backlog / A": "nothing is offloaded",
     "storage / Reads of offloaded mail / A": "nothing is offloaded",
