@@ -3155,6 +3155,9 @@ pub struct SourceLoginResponse {
     pub is_refused: bool,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub hash_digest: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Whether the refusal is an explicit lock. Earlier versions do not say.
+    #[prost(bool, tag = "4")]
+    pub is_locked: bool,
 }
 /// The tools of a help desk, at the leader of an account's group.
 pub mod support {

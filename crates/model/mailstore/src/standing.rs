@@ -61,8 +61,10 @@ pub enum HeldLogin<'a> {
 pub struct SourceLogin {
     /// Whether a source holds their password.
     pub is_known: bool,
-    /// Whether it has locked or lost them.
+    /// Whether it has locked or lost them, or does not allow their network.
     pub is_refused: bool,
+    /// Whether it has locked them explicitly. The other refusals can be harmless, as with a replica that lags.
+    pub is_locked: bool,
     /// A keyed digest of their password's hash, if the source shows that.
     pub hash_digest: Option<Bytes>,
 }

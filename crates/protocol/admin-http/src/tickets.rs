@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin_access::{TicketUse, tokens};
+use admin_access::{TicketRefusal, TicketUse, tokens};
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -130,10 +130,15 @@ impl Shared {
             client: origin.client.address,
             is_change: !method.is_safe(),
         });
-        Ok(Owner(
-            guard.await?.ok_or_else(ended)?,
-            AccountSelector::Id(account),
-        ))
+        match guard.await? {
+            Ok(guard) => Ok(Owner(guard, AccountSelector::Id(account))),
+            Err(TicketRefusal::Ended) => Err(ended()),
+            Err(TicketRefusal::Unconfirmed) => Err(Problem::new(
+                StatusCode::FORBIDDEN,
+                "login_too_old",
+                "the identity source does not confirm this login; send the password, or get a new ticket",
+            )),
+        }
     }
 
     /// Returns whether every node can read the optional fields of a ticket.

@@ -21,5 +21,5 @@ pub mod tokens;
 pub use cluster_changes::audit_cluster_change;
 pub use guard::{Guard, Ports};
 pub use issued_tokens::{TokenError, TokenStore, visible_tokens};
-pub use owners::TicketUse;
+pub use owners::{TicketRefusal, TicketUse};
 pub use policy::Authority;

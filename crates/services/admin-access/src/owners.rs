@@ -7,7 +7,7 @@ use audit::{Actor, Via};
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::ports::{AccountSelector, Login};
-use mailstore::standing::{Ending, HeldLogin, SourceLogin, Standing};
+use mailstore::standing::{HeldLogin, SourceLogin, Standing};
 use mailstore::support::Attribution;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 
@@ -27,6 +27,15 @@ pub struct TicketUse {
     pub client: IpAddr,
     /// Whether the request changes anything, so that the identity source is asked too.
     pub is_change: bool,
+}
+
+/// Why a ticket may not make a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TicketRefusal {
+    /// Its login has ended.
+    Ended,
+    /// The identity source does not confirm the login now. The ticket can still read.
+    Unconfirmed,
 }
 
 impl Ports {
@@ -49,11 +58,14 @@ impl Ports {
         }
     }
 
-    /// Returns the ports for a user who logged in earlier, or `None` if that login has ended.
+    /// Returns the ports for a user who logged in earlier, or why their ticket is refused.
     ///
     /// # Errors
     /// If the account's group is unavailable, or the identity source for a change.
-    pub async fn guard_for_ticket(self: &Arc<Self>, ticket: TicketUse) -> Result<Option<Guard>, StoreError> {
+    pub async fn guard_for_ticket(
+        self: &Arc<Self>,
+        ticket: TicketUse,
+    ) -> Result<Result<Guard, TicketRefusal>, StoreError> {
         let TicketUse {
             account,
             credentials_version,
@@ -62,7 +74,7 @@ impl Ports {
         } = ticket;
         let site = (self.administration)(Agent::Site, Attribution::default());
         let info = match site.account_show(&AccountSelector::Id(account)).await {
-            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => return Ok(None),
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => return Ok(Err(TicketRefusal::Ended)),
             info => info?,
         };
         let check = |source: Option<&SourceLogin>| {
@@ -73,20 +85,24 @@ impl Ports {
                 source,
             })
         };
-        let mut verdict = check(None);
-        if verdict.is_ok() && ticket.is_change {
-            verdict = check(Some(&self.source_login(account, client).await?));
-        }
-        if verdict == Err(Ending::Source) {
-            // A ticket has no record of its own. It would otherwise go on reading, and return when the source lifts its lock.
-            site.session_kick(&AccountSelector::Id(account), None).await?;
-            tracing::info!(%account, "ended the logins of an account, because its identity source refuses one");
-        }
-        if let Err(ending) = verdict {
+        if let Err(ending) = check(None) {
             tracing::info!(%account, %client, ?ending, "refused a ticket whose login has ended");
-            return Ok(None);
+            return Ok(Err(TicketRefusal::Ended));
         }
-        Ok(Some(self.guard_for_owner(
+        if ticket.is_change {
+            let source = self.source_login(account, client).await?;
+            if source.is_locked {
+                // A ticket has no record of its own. It would otherwise go on reading, and return when the source lifts its lock.
+                site.session_kick(&AccountSelector::Id(account), None).await?;
+                tracing::info!(%account, "ended the logins of an account, because its identity source has locked it");
+                return Ok(Err(TicketRefusal::Ended));
+            }
+            if check(Some(&source)).is_err() {
+                tracing::info!(%account, %client, "refused a change, because the identity source does not confirm its ticket");
+                return Ok(Err(TicketRefusal::Unconfirmed));
+            }
+        }
+        Ok(Ok(self.guard_for_owner(
             account,
             &info.account.address,
             credentials_version,

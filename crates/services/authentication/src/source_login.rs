@@ -43,12 +43,14 @@ impl Authenticator {
                 }
                 None => return Ok(SourceLogin::default()),
             };
-            let is_admitted = profile.is_some_and(|profile| {
-                let restrictions = &profile.restrictions;
-                !profile.conflicts_with(&account)
-                    && restrictions.locked_by.is_none()
-                    && restrictions.rules.check(Protocols::SELF_SERVICE, client).is_ok()
-            });
+            let restrictions = profile
+                .filter(|profile| !profile.conflicts_with(&account))
+                .map(|profile| profile.restrictions);
+            let is_locked = restrictions
+                .as_ref()
+                .is_some_and(|known| known.locked_by.is_some());
+            let is_allowed =
+                restrictions.is_some_and(|known| known.rules.check(Protocols::SELF_SERVICE, client).is_ok());
             let hash_digest = match password_at {
                 PasswordLocation::Local(verifiers) => {
                     Some(self.decoy.read().digest_of(account.id, &verifiers))
@@ -57,7 +59,8 @@ impl Authenticator {
             };
             Ok(SourceLogin {
                 is_known: true,
-                is_refused: !is_admitted,
+                is_refused: is_locked || !is_allowed,
+                is_locked,
                 hash_digest: hash_digest.map(|digest| Bytes::copy_from_slice(&digest)),
             })
         })

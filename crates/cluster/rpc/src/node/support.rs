@@ -47,7 +47,7 @@ calls! {
 
 messages! {
     () [()] => RecordRefusalResponse {};
-    SourceLogin => SourceLoginResponse { is_known, is_refused, hash_digest };
+    SourceLogin => SourceLoginResponse { is_known, is_refused, is_locked, hash_digest };
 }
 
 wrappers! {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use accounts::AccountRouter;
-use admin_access::{Ports, TicketUse};
+use admin_access::{Ports, TicketRefusal, TicketUse};
 use backup_service::BackupService;
 use mailstore::login::{AppPasswordName, ProtocolSwitch, Protocols};
 use mailstore::ports::{
@@ -122,7 +122,7 @@ fn table() -> BTreeMap<(Event, Kind), &'static str> {
 /// Returns whether a login goes on after an event and an interlude, or `None` where the manual's notes leave that open.
 fn is_expected_to_go_on(cell: &str, interlude: Option<&str>) -> Option<bool> {
     match (cell, interlude) {
-        ("ends" | "ends³", _) | (_, Some("ends")) | ("ends¹", None) => Some(false),
+        ("ends" | "ends³" | "reads³", _) | (_, Some("ends")) | ("ends¹", None) => Some(false),
         ("stays", None | Some("stays")) | ("stays²" | "stays³", None) => Some(true),
         ("ends¹" | "stays²" | "stays³", Some("stays")) => None,
         other => unreachable!("an unknown cell: {other:?}"),
@@ -251,7 +251,7 @@ impl Held {
                 .guard_for_ticket(self.ticket(true))
                 .await
                 .expect("an answer")
-                .is_some(),
+                .is_ok(),
         }
     }
 }
@@ -476,24 +476,52 @@ async fn logins_end_as_the_manual_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusal_by_the_source_ends_all_logins_for_good() {
+async fn only_a_lock_in_the_source_ends_the_other_logins() {
     let source: Arc<FakeSource> = Arc::default();
     let world = site(&source).await;
-    for event in [Event::SourcePassword, Event::SourceLock, Event::SourceRemoval] {
+    for (event, refusal) in [
+        (Event::SourcePassword, TicketRefusal::Unconfirmed),
+        (Event::SourceRemoval, TicketRefusal::Unconfirmed),
+        (Event::SourceLock, TicketRefusal::Ended),
+    ] {
         let logins = log_in_everyone(&world, &source, event).await;
         let ticket = logins.last().expect("a ticket");
+        let ports = ports(&world);
+        let refusal_of = async |is_change| {
+            let answer = ports.guard_for_ticket(ticket.ticket(is_change)).await;
+            answer.expect("an answer").err()
+        };
         let before = (source.users.lock().clone(), source.hashes.lock().clone());
         cause(&world, &source, event, &logins).await.expect("caused");
-        assert!(!ticket.goes_on(&world).await, "{event:?}");
+        assert_eq!(refusal_of(true).await, Some(refusal), "{event:?}");
+        let goes_on = refusal != TicketRefusal::Ended;
+        assert_eq!(refusal_of(false).await.is_none(), goes_on, "{event:?}");
 
         (*source.users.lock(), *source.hashes.lock()) = before;
-        let read = ports(&world).guard_for_ticket(ticket.ticket(false)).await;
-        assert!(read.expect("an answer").is_none(), "{event:?}");
         for held in &logins {
-            assert!(!held.goes_on(&world).await, "{event:?}, {:?}", held.kind);
+            assert_eq!(held.goes_on(&world).await, goes_on, "{event:?}, {:?}", held.kind);
         }
         let again = Held::log_in(&world, event, Kind::Ticket, Protocols::SELF_SERVICE, PASSWORD).await;
         assert!(again.goes_on(&world).await, "{event:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ticket_from_a_network_that_the_source_forbids_ends_nothing() {
+    let source: Arc<FakeSource> = Arc::default();
+    let world = site(&source).await;
+    let logins = log_in_everyone(&world, &source, Event::SourceLock).await;
+    if let Some(user) = source.users.lock().get_mut(user_of(Event::SourceLock)) {
+        user.restrictions.rules.networks = vec!["192.0.2.0/24".parse().expect("a network")];
+    }
+    let elsewhere = TicketUse {
+        client: [198, 51, 100, 1].into(),
+        ..logins.last().expect("a ticket").ticket(true)
+    };
+    let answer = ports(&world).guard_for_ticket(elsewhere).await;
+    assert_eq!(answer.expect("an answer").err(), Some(TicketRefusal::Unconfirmed));
+    for held in &logins {
+        assert!(held.goes_on(&world).await, "{:?}", held.kind);
     }
 }
 
@@ -510,7 +538,7 @@ async fn unreachable_source_defers_the_changes_of_a_ticket_and_ends_nothing() {
         ports
             .guard_for_ticket(held.ticket(is_change))
             .await
-            .map(|guard| guard.is_some())
+            .map(|guard| guard.is_ok())
     };
     *source.is_unreachable.lock() = true;
     assert_eq!(is_admitted(false).await, Ok(true));
