@@ -100,6 +100,27 @@ def test_earlier_sign_on_of_staff_issues_no_token(visitor: Visitor, server: Serv
     assert (refusal.status_code, refusal.json()["code"]) == (403, "login_too_old")
 
 
+def test_staff_who_have_been_away_make_no_lasting_change(
+    visitor: Visitor, server: Server, domain: str, anna: str
+) -> None:
+    server.token(domain, "site-admin", "--issuer", server.issuer, "--subject", f"early-{domain}")
+    visitor.open("/tokens")
+    sign_on(visitor, f"early-{domain}")
+    visitor.sees("Issue token")
+    for method, path, body in (
+        ("PUT", f"/accounts/{anna}/password", {"password": "a thief's long password"}),
+        ("PUT", f"/accounts/{anna}/aliases/*@{domain}", None),
+        ("POST", "/teams", {"address": f"all@{domain}", "targets": ["thief@example.net"]}),
+        ("DELETE", f"/accounts/{anna}", None),
+        ("POST", f"/accounts/{anna}/purge", None),
+        ("POST", f"/accounts/{anna}/mail/remove", {"mailbox": "INBOX", "evict": True, "expect": 1, "id": "x"}),
+    ):
+        refusal = server.with_ticket(visitor.ticket(), method, path, body)
+        assert (refusal.status_code, refusal.json()["code"]) == (403, "login_too_old"), path
+    suspended = server.with_ticket(visitor.ticket(), "POST", f"/accounts/{anna}/suspend")
+    assert suspended.ok and "facteur-ticket" not in suspended.headers
+
+
 def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, server: Server, anna: str) -> None:
     # Chromium would not let a page from an intercepted response reach loopback.
     visitor.page.add_init_script(

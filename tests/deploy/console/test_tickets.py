@@ -79,3 +79,28 @@ def test_only_the_demo_takes_a_token_from_a_link(visitor: Visitor, server: Serve
     visitor.open(f"/staff?token={server.site_token}")
     visitor.sees("API token")
     assert server.site_token not in visitor.page.url
+
+
+def test_action_of_staff_replaces_their_ticket_and_a_refresh_does_not(
+    visitor: Visitor, server: Server, domain: str
+) -> None:
+    def replacement() -> str:
+        return visitor.page.evaluate("JSON.parse(localStorage[`facteur.ticket ${location.origin}`]).replacement")
+
+    visitor.page.clock.install()
+    visitor.log_in_staff(server.token(domain, "site-admin"))
+    visitor.sees("node")
+    first = replacement()
+    expiry = slice(5, 13)
+    old, new = (base64.urlsafe_b64decode(ticket + "==") for ticket in (visitor.ticket(), first))
+    assert old != new and old[expiry] == new[expiry]
+    with visitor.page.expect_response("**/v1/site") as refreshed:
+        visitor.page.clock.fast_forward("01:00")
+    refreshed.value.finished()
+    assert refreshed.value.request.headers["authorization"] == f"Ticket {first}"
+    assert refreshed.value.headers["facteur-ticket"] != first
+    with visitor.page.expect_response("**/v1/tokens*") as opened:
+        visitor.page.evaluate("location.hash = '#/tokens'")
+    assert opened.value.request.headers["authorization"] == f"Ticket {first}"
+    visitor.sees("Issue token")
+    assert replacement() != first

@@ -18,6 +18,8 @@ const STAFF: u8 = 2;
 /// The tags of optional fields, which nodes below feature level 15 refuse.
 const AUTHENTICATED: u8 = 3;
 const HASH_DIGEST: u8 = 4;
+/// Nodes below feature level 16 refuse this one.
+const ACTIVE: u8 = 5;
 
 /// The claims in a console ticket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub struct ConsoleClaims {
     pub authenticated: Option<Timestamp>,
     /// A keyed digest of the password's hash in the identity source then.
     pub hash_digest: Option<[u8; 32]>,
+    /// The last action of its holder, if they have been at work without a break since they proved who they are.
+    pub active: Option<Timestamp>,
 }
 
 /// The holder of a console ticket.
@@ -80,6 +84,10 @@ impl TokenSigner {
             body.put_u8(HASH_DIGEST);
             body.put_slice(&digest);
         }
+        if let Some(active) = claims.active {
+            body.put_u8(ACTIVE);
+            body.put_u64(active.0);
+        }
         self.sign(body)
     }
 }
@@ -113,11 +121,13 @@ fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
         expires,
         authenticated: None,
         hash_digest: None,
+        active: None,
     };
     while !reader.is_empty() {
         match reader.u8()? {
             AUTHENTICATED => claims.authenticated = Some(Timestamp(reader.u64()?)),
             HASH_DIGEST => claims.hash_digest = Some(reader.array()?),
+            ACTIVE => claims.active = Some(Timestamp(reader.u64()?)),
             _ => return None,
         }
     }
@@ -154,6 +164,7 @@ mod tests {
                 expires: Timestamp(100),
                 authenticated,
                 hash_digest,
+                active: authenticated.filter(|_| holder == staff),
             };
             let ticket = signer.mint_console_ticket(&claims);
             let verify = |ticket: &[u8], now| ring.verify_console_ticket(ticket, Timestamp(now));

@@ -10,6 +10,8 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// The highest level that this version supports. It is the level of version 0.6.0.
     pub const NEWEST: Self = Self(16);
+    /// The console's tickets of staff record their last action.
+    pub const TICKET_RENEWAL: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

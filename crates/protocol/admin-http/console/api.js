@@ -14,8 +14,11 @@ const BASE_URL = location.origin + location.pathname.replace(/(\/console)?\/?$/,
 const PAGE_ITEMS = "50";
 /** Screens show what is available. Exports must be whole. */
 const PARTIAL = { partial: "true" };
-/** The login, or why there is none. @type {{login: Login?, failure: unknown}} */
-const current = { login: null, failure: null };
+/**
+ * The login, or why there is none, and the number of automatic refreshes that are running.
+ * @type {{login: Login?, failure: unknown, refreshes: number}}
+ */
+const current = { login: null, failure: null, refreshes: 0 };
 
 /** The roles that meet each `Need`. This only hides actions; the server decides. */
 const ROLES = {
@@ -107,6 +110,7 @@ function basic(user, password) {
 
 /** @param {Record<string, string>} headers @param {string} method @param {string} path @param {object} [body] */
 async function send(headers, method, path, body) {
+  const isAction = current.refreshes === 0;
   const response = await fetch(BASE_URL + path, {
     method,
     headers: body ? { ...headers, "content-type": "application/json" } : headers,
@@ -117,6 +121,8 @@ async function send(headers, method, path, body) {
     const outcome = method !== "GET" && !path.endsWith("/ticket") && t`The change may have been made.`;
     throw new Error(sentences(t`The server did not respond.`, outcome, t`Check your connection, and try again.`));
   });
+  const replacement = response.headers.get("facteur-ticket");
+  if (replacement && isAction) keepReplacement(headers.authorization, replacement);
   if (response.ok) return response.status === 204 ? null : response.json();
   // A reverse proxy's errors are not JSON.
   const problem = await response.json().catch(() => ({}));
@@ -133,7 +139,7 @@ async function call(method, path, body) {
   const login = current.login;
   checkCurrent(login);
   const attempt = (/** @type {string} */ authorization) => send({ authorization }, method, `/v1${path}`, body);
-  const result = await attempt(`Ticket ${login.ticket}`)
+  const result = await attempt(`Ticket ${latestTicket(login.ticket)}`)
     .catch((error) => (error.code === "login_too_old" ? confirmLogin(login).then(attempt) : Promise.reject(error)))
     .catch((error) => {
       if (error.code === "login_ended" && login.ticket === current.login?.ticket) logOut(error);

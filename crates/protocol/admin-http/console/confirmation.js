@@ -1,4 +1,4 @@
-// Asks for the credentials again before a change that outlives them. The form of that change stays open behind the question.
+// Asks for the credentials again before a lasting change. The form of that change stays open behind the question.
 
 /** The location of a window that only repeats the single sign-on for another one. */
 const SIGN_ON_AGAIN = "sign-on-again";
@@ -81,7 +81,7 @@ function confirmLogin(login) {
       // The other window may have logged somebody else in.
       if (storedTicket() && storedTicket()?.ticket !== current.login?.ticket) dropLogin();
     });
-    const reason = paragraph(t`This change outlasts a new password, so it needs a recent login.`);
+    const reason = paragraph(t`This change needs a recent login.`);
     dialog.append(box("stack", element("h2", {}, title), reason, form));
     document.body.append(dialog);
     dialog.showModal();

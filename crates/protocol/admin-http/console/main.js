@@ -68,7 +68,9 @@ async function refreshHome() {
   const isIdle = () =>
     number === latestRender && !document.querySelector("dialog, main[aria-busy=true], main :is(a, button):focus");
   if (document.hidden || !isLoggedInHere() || isOwner() || currentSection() !== "/cluster" || !isIdle()) return;
+  current.refreshes += 1;
   const content = await homeScreen().catch((error) => [titleBar(t`Cluster`, null), errorNotice(error)]);
+  current.refreshes -= 1;
   if (isIdle() && getSelection()?.isCollapsed !== false) fill(byId("screen"), content);
 }
 

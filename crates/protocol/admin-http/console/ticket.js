@@ -1,6 +1,6 @@
 // Keeps the login through a reload and in all tabs. The browser stores only the server's ticket, which expires.
 
-/** @typedef {{ticket: string, isOwner: boolean, isSignOn?: boolean, user?: string}} StoredTicket */
+/** @typedef {{ticket: string, replacement?: string, isOwner: boolean, isSignOn?: boolean, user?: string}} StoredTicket */
 
 const TICKET_KEY = `facteur.ticket ${BASE_URL}`;
 
@@ -21,6 +21,18 @@ function storeTicket(stored) {
   } catch {
     // The browser blocks storage, so the login lasts as long as this page.
   }
+}
+
+/** Returns the ticket that records the last action in any tab. The first one identifies the login. @param {string} ticket */
+function latestTicket(ticket) {
+  const stored = storedTicket();
+  return (stored?.ticket === ticket && stored.replacement) || ticket;
+}
+
+/** Stores it unless the login has changed since the request. @param {string | undefined} sent @param {string} replacement */
+function keepReplacement(sent, replacement) {
+  const stored = storedTicket();
+  if (stored && sent === `Ticket ${latestTicket(stored.ticket)}`) storeTicket({ ...stored, replacement });
 }
 
 /** Asks whose ticket it is. @param {StoredTicket} stored */

@@ -15,8 +15,9 @@ use crate::accounts::{changeable, existing};
 use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::routes::Routes;
-use crate::tickets::{Recency, has_ticket};
+use crate::tickets::has_ticket;
 use crate::views::{AppPassword, Page};
 
 /// Minimum length of a password that a person chooses (NIST SP 800-63B).

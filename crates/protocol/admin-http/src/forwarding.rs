@@ -16,8 +16,8 @@ use crate::accounts::{changeable, existing};
 use crate::callers::{Admin, Owner};
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::routes::Routes;
-use crate::tickets::Recency;
 use crate::views::Time;
 
 #[derive(Default, Deserialize, Serialize, ToSchema)]

@@ -19,6 +19,7 @@ mod locks;
 pub mod overview;
 mod problem;
 mod protocols;
+mod recency;
 mod removals;
 mod role;
 mod routes;

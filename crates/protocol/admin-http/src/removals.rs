@@ -16,6 +16,7 @@ use utoipa_axum::routes;
 use crate::callers::{Admin, Owner};
 use crate::input::{self, AccountPath, Body, DomainPath, Paging};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::routes::Routes;
 
 /// Selects messages. All conditions must match.
@@ -86,7 +87,10 @@ fn page_of(path: &DomainPath, paging: &Paging) -> Result<AccountScope, Problem> 
     ))
 }
 
-async fn remove(ports: &Guard, scope: &AccountScope, new: NewRemoval) -> Totals {
+async fn remove(ports: &Guard, scope: &AccountScope, recency: Recency, new: NewRemoval) -> Totals {
+    if new.evict && new.expect.is_some() {
+        recency.require_presence()?;
+    }
     let selection = MailSelection {
         message_id: new.message_id,
         sender: new.sender,
@@ -163,9 +167,10 @@ async fn totals(
 async fn remove_mail(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
+    recency: Recency,
     Body(new): Body<NewRemoval>,
 ) -> Totals {
-    remove(&ports, &AccountScope::Account(path.selector()?), new).await
+    remove(&ports, &AccountScope::Account(path.selector()?), recency, new).await
 }
 
 /// Count or remove one's own `\Trash`, `\Junk`, `marked_deleted` or `duplicates`
@@ -173,8 +178,12 @@ async fn remove_mail(
 /// The messages become deleted mail.
 #[utoipa::path(post, path = "/v1/me/mail/remove", tag = "self-service", security(("password" = [])), request_body = NewRemoval,
     responses((status = 200, description = "The totals; see `failed`.", body = RemovalPage)))]
-async fn remove_own_mail(Owner(ports, account): Owner, Body(new): Body<NewRemoval>) -> Totals {
-    remove(&ports, &AccountScope::Account(account), new).await
+async fn remove_own_mail(
+    Owner(ports, account): Owner,
+    recency: Recency,
+    Body(new): Body<NewRemoval>,
+) -> Totals {
+    remove(&ports, &AccountScope::Account(account), recency, new).await
 }
 
 /// Undo a removal in an account
@@ -198,9 +207,10 @@ async fn remove_domain_mail(
     Admin(ports): Admin,
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,
+    recency: Recency,
     Body(new): Body<NewRemoval>,
 ) -> Totals {
-    remove(&ports, &page_of(&path, &paging)?, new).await
+    remove(&ports, &page_of(&path, &paging)?, recency, new).await
 }
 
 /// Undo a removal in a page of a domain's accounts

@@ -24,7 +24,8 @@ use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
     account_lists, accounts, addresses, console, credentials, domains, forwarding, overview, protocols,
-    removals, self_service, sessions, support, teams, tickets, tokens, undelete, unused_input, whoami,
+    recency, removals, self_service, sessions, support, teams, tickets, tokens, undelete, unused_input,
+    whoami,
 };
 
 /// The routes of one module.
@@ -55,8 +56,9 @@ const BODY_ERRORS: [(&str, &str); 3] = [
     ("415", "The body has another media type."),
 ];
 
-pub(crate) fn router(shared: &Arc<Shared>) -> Router {
-    let (router, mut document) = OpenApiRouter::with_openapi(Document::openapi())
+/// Returns the routes of all modules.
+pub(crate) fn all() -> Routes {
+    OpenApiRouter::with_openapi(Document::openapi())
         .merge(domains::routes())
         .merge(accounts::routes())
         .merge(account_lists::routes())
@@ -74,12 +76,16 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .merge(tickets::routes())
         .merge(overview::routes())
         .merge(self_service::routes())
-        .split_for_parts();
+}
+
+pub(crate) fn router(shared: &Arc<Shared>) -> Router {
+    let (router, mut document) = all().split_for_parts();
     // A series that begins with its first event would hide that event from `rate()`.
     for result in ["ok", "denied", "throttled", "invalid", "failed"] {
         shared.requests.add(0, &[KeyValue::new("result", result)]);
     }
     complete(&mut document);
+    let router = router.route_layer(from_fn_with_state(Arc::clone(shared), recency::guard));
     let router = router.route_layer(from_fn_with_state(
         Arc::new(document.paths.clone()),
         unused_input::refuse,

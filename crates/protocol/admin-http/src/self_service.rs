@@ -19,9 +19,9 @@ use crate::callers::Owner;
 use crate::credentials::{self, Created, CreatedAppPassword, Listed, NewAppPassword};
 use crate::input::{Body, has_type};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::role::Shared;
 use crate::routes::Routes;
-use crate::tickets::Recency;
 use crate::views::{AppPassword, Page};
 
 const FORM: &str = "application/x-www-form-urlencoded";

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admin_access::{TicketRefusal, TicketUse, tokens};
-use axum::extract::{FromRequestParts, State};
-use axum::http::request::Parts;
+use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::{Extension, Json};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -29,8 +28,6 @@ const SCHEME: &str = "Ticket";
 /// Staff work a shift. Users come for one task, perhaps on a shared computer.
 const STAFF_LIFETIME: Duration = Duration::from_hours(10);
 const USER_LIFETIME: Duration = Duration::from_hours(1);
-/// For how long after its login a ticket may set up something that outlives a password.
-const RECENT: Duration = Duration::from_mins(10);
 
 /// Signs tickets with a key that all storage nodes trust.
 pub trait TicketSigner: Send + Sync {
@@ -46,34 +43,6 @@ pub(crate) struct Ticket {
     /// Send it as `Authorization: Ticket TICKET`.
     ticket: String,
     expires: Time,
-}
-
-/// Whether the caller has proved who they are with this request, or only minutes ago. Somebody else may have found a browser open.
-#[derive(Clone, Copy)]
-pub(crate) struct Recency(bool);
-
-impl Recency {
-    /// Admits a change that outlives a password.
-    pub(crate) fn require(self) -> Result<(), Problem> {
-        if self.0 {
-            return Ok(());
-        }
-        let detail = "this needs a recent login; send the password or token, or get a new ticket";
-        Err(Problem::new(StatusCode::FORBIDDEN, "login_too_old", detail))
-    }
-}
-
-impl FromRequestParts<Arc<Shared>> for Recency {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
-        let Some(claims) = shared.ticket(&parts.headers)? else {
-            return Ok(Self(true));
-        };
-        let now = shared.parts.environment.now();
-        let is_recent = claims.authenticated.is_some_and(|time| now < time.after(RECENT));
-        Ok(Self(is_recent || !shared.dates_tickets()?))
-    }
 }
 
 /// Returns whether a request comes from the console.
@@ -142,7 +111,7 @@ impl Shared {
     }
 
     /// Returns whether every node can read the optional fields of a ticket.
-    fn dates_tickets(&self) -> Result<bool, Problem> {
+    pub(crate) fn dates_tickets(&self) -> Result<bool, Problem> {
         Ok(self.topology()?.feature_level >= FeatureLevel::LOGIN_CHECKS)
     }
 
@@ -170,7 +139,13 @@ impl Shared {
             expires: signed_on.map_or(latest, |identity| identity.expires.min(latest)),
             authenticated: Some(signed_on.map_or(now, |identity| identity.authenticated.min(now))),
             hash_digest: None,
+            active: None,
         }
+    }
+
+    /// Returns the text of a ticket.
+    pub(crate) fn mint(&self, claims: &ConsoleClaims) -> String {
+        BASE64_URL_SAFE_NO_PAD.encode(self.parts.tickets.mint(claims))
     }
 
     fn issue(&self, mut claims: ConsoleClaims) -> Result<Json<Ticket>, Problem> {
@@ -179,7 +154,7 @@ impl Shared {
             claims.hash_digest = None;
         }
         Ok(Json(Ticket {
-            ticket: BASE64_URL_SAFE_NO_PAD.encode(self.parts.tickets.mint(&claims)),
+            ticket: self.mint(&claims),
             expires: claims.expires.into(),
         }))
     }

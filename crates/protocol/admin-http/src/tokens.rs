@@ -15,9 +15,9 @@ use utoipa_axum::routes;
 use crate::callers::Admin;
 use crate::input::{self, Body, Paging};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::role::Shared;
 use crate::routes::Routes;
-use crate::tickets::Recency;
 use crate::views::{Page, Time};
 
 /// The lifetime of a token for which none is given, unless its issuer's ends earlier.
