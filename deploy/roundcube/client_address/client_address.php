@@ -13,7 +13,12 @@ class client_address extends rcube_plugin
 
     public function name_client($connection)
     {
+        $fields = ['x-originating-ip' => rcube_utils::remote_addr()];
+        // Behind a reverse proxy, the port is the proxy's.
+        if ($fields['x-originating-ip'] === ($_SERVER['REMOTE_ADDR'] ?? null) && !empty($_SERVER['REMOTE_PORT'])) {
+            $fields['x-originating-port'] = (string) $_SERVER['REMOTE_PORT'];
+        }
         // `ident` is sent after login, which is too late.
-        return ['preauth_ident' => ['x-originating-ip' => rcube_utils::remote_addr()]];
+        return ['preauth_ident' => $fields];
     }
 }

@@ -1,4 +1,7 @@
-//! fail2ban with the shipped filter.
+//! The authentication log, and fail2ban with the shipped filter.
+
+use std::io::Write;
+use std::net::TcpStream;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use cluster_tests::server::{Access, ServerOptions};
@@ -8,6 +11,8 @@ const FILTER: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../deploy/fail2ban/filter.d/facteur.conf"
 );
+/// The expression of version 0.5.0, of which sites have installed copies.
+const RELEASED_EXPRESSION: &str = r#"^(?:[^\s"]+ facteur\[\d+\]: )?(?:[^\s"]* )?facteur auth: result=failed protocol=\S+ mechanism=(?!token )\S+ address=<HOST> tls=\S+ reason=(?:credentials|malformed) (?:account="(?:[^"\\]|\\.)*" )?user="#;
 
 fn fail_scram(access: &Access) {
     let mut client = Imap::connect(access).expect("a greeting");
@@ -49,6 +54,13 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
         (text.lines().count() == 7).then_some(text)
     });
+    let filter = std::fs::read_to_string(FILTER).expect("the filter");
+    assert!(filter.contains(&format!("\nfailregex = {RELEASED_EXPRESSION}\n")));
+    let with_port: Vec<_> = attempts.lines().filter(|line| line.contains(" port=")).collect();
+    assert!(
+        matches!(with_port[..], [line] if line.contains("result=ok")),
+        "{attempts}"
+    );
     let found = |zone: &str| {
         Program::new("fail2ban-regex")
             .variable("TZ", zone)
@@ -60,4 +72,31 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     let addresses = found_here.lines().filter_map(|hit| hit.split_whitespace().next());
     assert_eq!(addresses.collect::<Vec<_>>(), ["127.0.0.1"; 3], "{attempts}");
     assert_eq!(found("JST-9"), found_here, "timestamps depend on the time zone");
+}
+
+#[test]
+fn login_is_logged_with_the_port_of_the_client_or_of_the_user_of_a_webmail() {
+    let options = ServerOptions::default()
+        .set("imap", "plaintext_on_loopback", "true")
+        .set("imap", "client_address_from", "[\"127.0.0.1\"]");
+    let server = Server::start_with(options);
+    let access = server.access();
+    let login = format!("a LOGIN {} \"{}\"\r\n", access.user, access.password);
+    let id = "i ID (\"x-originating-ip\" \"192.0.2.7\" \"x-originating-port\" \"50123\")\r\n";
+    for first in ["", id] {
+        let mut client = TcpStream::connect(access.imap).expect("a connection");
+        client
+            .write_all([first, &login].concat().as_bytes())
+            .expect("sent");
+        let own = client.local_addr().expect("an address").port();
+        let (address, port) = if first.is_empty() {
+            ("127.0.0.1", own)
+        } else {
+            ("192.0.2.7", 50123)
+        };
+        let fields = [format!(" address={address} "), format!(" port={port} user=")];
+        wait::until("the login in the log", || {
+            server.has_logged(&[&fields[0], &fields[1]]).then_some(())
+        });
+    }
 }

@@ -230,13 +230,13 @@ impl FromRequestParts<Arc<Shared>> for Admin {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
-        let address = origin(parts)?.client.address;
+        let listener::Client { address, port, .. } = origin(parts)?.client;
         let token = shared.staff_token(&parts.headers).await.inspect_err(|_| {
             // An ID token cannot be guessed, and expires in every open console.
             if credentials(&parts.headers, "Bearer").is_some_and(|token| !token.contains('.')) {
                 tracing::info!(
                     target: "facteur::auth",
-                    result = "failed", protocol = PROTOCOL, mechanism = "token", reason = "credentials", %address, tls = true,
+                    result = "failed", protocol = PROTOCOL, mechanism = "token", reason = "credentials", %address, port, tls = true,
                 );
             }
         })?;

@@ -9,6 +9,8 @@ use ipnet::IpNet;
 pub struct Client {
     /// The address used for limits and logs.
     pub address: IpAddr,
+    /// Its TCP port at that address, if known. Behind carrier NAT, only both together name a subscriber.
+    pub port: Option<u16>,
     /// Whether the connection's traffic never leaves this machine.
     pub is_local: bool,
     /// Whether many users share the address.
@@ -26,6 +28,15 @@ pub struct Networks {
     pub reverse_proxies: Vec<IpNet>,
 }
 
+impl Client {
+    /// Sets the port. Zero stands for an unknown one.
+    #[must_use]
+    pub fn at_port(self, port: Option<u16>) -> Self {
+        let port = port.filter(|port| *port != 0);
+        Self { port, ..self }
+    }
+}
+
 impl Networks {
     /// Returns the client at the other end of a connection.
     #[must_use]
@@ -39,6 +50,7 @@ impl Networks {
         let address = address.to_canonical();
         Client {
             address,
+            port: None,
             is_local: peer.to_canonical().is_loopback() && address.is_loopback(),
             is_shared: contain(&self.shared, address),
         }

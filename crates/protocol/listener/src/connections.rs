@@ -111,23 +111,26 @@ impl Connections {
         let networks = self.admission.networks();
         let is_balancer = matches!(peer, Peer::Network(address) if networks.is_balancer(address));
         let peer = peer.address();
+        let direct = networks.client(peer).at_port(stream.peer_port());
         if !is_balancer {
             return Some(IncomingConnection {
                 stream: Box::new(PrefacedStream::without_proxy_header(stream)),
-                client: networks.client(peer),
+                client: direct,
                 permit,
             });
         }
         let (stream, announced) = PrefacedStream::announced(stream, PROXY_HEADER_TIMEOUT).await;
         let (client, permit) = match announced {
-            HeaderOutcome::Source(Source::Client(address)) => (networks.client_behind(peer, address), permit),
+            HeaderOutcome::Source(Source::Client(source)) => {
+                let client = networks.client_behind(peer, source.ip());
+                (client.at_port(Some(source.port())), permit)
+            }
             HeaderOutcome::Source(Source::Balancer) => {
                 // The balancer may be forwarding a client whose address it does not know.
-                let balancer = networks.client(peer);
                 (
                     Client {
                         is_local: false,
-                        ..balancer
+                        ..direct
                     },
                     permit,
                 )
@@ -135,7 +138,7 @@ impl Connections {
             HeaderOutcome::Gone => return None,
             HeaderOutcome::Nothing(error) => {
                 tracing::debug!(%error, "load balancer sent no valid PROXY header; rejecting connection");
-                (networks.client(peer), Err(Limit::ProxyHeader))
+                (direct, Err(Limit::ProxyHeader))
             }
         };
         Some(IncomingConnection {
@@ -249,6 +252,7 @@ mod tests {
         let header = b"PROXY TCP4 192.0.2.7 10.0.0.9 1 143\r\nnext";
         let mut known = arrival(&connections, BALANCER, header).await.unwrap();
         assert_eq!(known.client.address, "192.0.2.7".parse::<IpAddr>().unwrap());
+        assert_eq!(known.client.port, Some(1));
         assert!(known.permit.is_ok());
         let mut next = String::new();
         known.stream.read_to_string(&mut next).await.unwrap();

@@ -199,7 +199,7 @@ mod tests {
             .await
             .unwrap();
         let (mut prefaced, announced) = PrefacedStream::announced(Box::new(stream), TIME_MAX).await;
-        let client = Source::Client("192.0.2.7".parse().unwrap());
+        let client = Source::Client("192.0.2.7:1".parse().unwrap());
         assert!(matches!(announced, HeaderOutcome::Source(source) if source == client));
         balancer.write_all(b"b NOOP\r\n").await.unwrap();
         let mut received = [0; 16];

@@ -1,7 +1,7 @@
 //! Parses PROXY protocol headers, versions 1 and 2, with which a load balancer conveys the client's address
 //! (<https://www.haproxy.org/download/3.2/doc/proxy-protocol.txt>).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
 /// The version 1 prefix.
@@ -18,8 +18,8 @@ const HEADER_BYTES_MAX: usize = 16 * 1024;
 /// The source of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Source {
-    /// The client with this address.
-    Client(IpAddr),
+    /// The client with this address and port.
+    Client(SocketAddr),
     /// The load balancer itself, as in a health check, or a client whose address it does not know.
     Balancer,
 }
@@ -91,10 +91,10 @@ fn source<A: FromStr + Into<IpAddr>>(ends: &[&str]) -> Option<Source> {
         return None;
     };
     destination.parse::<A>().ok()?;
-    source_port.parse::<u16>().ok()?;
+    let port = source_port.parse().ok()?;
     destination_port.parse::<u16>().ok()?;
     let source = source.parse::<A>().ok()?.into();
-    Some(Source::Client(source.to_canonical()))
+    Some(Source::Client(SocketAddr::new(source.to_canonical(), port)))
 }
 
 /// Version 2: fixed fields, addresses, and TLVs, which are skipped.
@@ -113,19 +113,23 @@ fn binary(bytes: &[u8]) -> Result<Option<(Source, usize)>, HeaderError> {
     let source = match (command, family) {
         // LOCAL; an unknown family; a process on the balancer's machine.
         (0x20, _) | (0x21, 0x00 | 0x31) => Some(Source::Balancer),
-        // The source address is followed by the destination address and both ports.
-        (0x21, 0x11) => rest
-            .first_chunk::<12>()
-            .and_then(|ends| ends.first_chunk::<4>())
-            .map(|source| Source::Client(IpAddr::from(*source))),
-        (0x21, 0x21) => rest
-            .first_chunk::<36>()
-            .and_then(|ends| ends.first_chunk::<16>())
-            .map(|source| Source::Client(IpAddr::from(*source).to_canonical())),
+        (0x21, 0x11) => binary_source::<4>(rest),
+        (0x21, 0x21) => binary_source::<16>(rest),
         _ => None,
     };
     let source = source.ok_or(HeaderError::Malformed)?;
     Ok(Some((source, length)))
+}
+
+/// Reads the source and destination addresses, which have this many bytes each, and then both ports.
+fn binary_source<const BYTES: usize>(ends: &[u8]) -> Option<Source>
+where
+    IpAddr: From<[u8; BYTES]>,
+{
+    let address = IpAddr::from(*ends.first_chunk::<BYTES>()?);
+    let [high, low, _, _] = *ends.get(2 * BYTES..)?.first_chunk()?;
+    let port = u16::from_be_bytes([high, low]);
+    Some(Source::Client(SocketAddr::new(address.to_canonical(), port)))
 }
 
 #[cfg(test)]
@@ -133,6 +137,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    const BINARY_PORT: u16 = 0x0102;
 
     /// Builds a version 2 header with `added` after the addresses.
     fn binary_header(source: IpAddr, added: &[u8]) -> Vec<u8> {
@@ -157,7 +163,12 @@ mod tests {
 
     #[test]
     fn v1_header_names_the_client() {
-        let client = |text: &str| Ok(Some(Source::Client(text.parse().unwrap())));
+        let client = |text: &str| {
+            Ok(Some(Source::Client(SocketAddr::new(
+                text.parse().unwrap(),
+                56324,
+            ))))
+        };
         check(
             b"PROXY TCP4 192.0.2.7 10.0.0.1 56324 143\r\n",
             client("192.0.2.7"),
@@ -206,7 +217,7 @@ mod tests {
         let client = "192.0.2.7".parse().unwrap();
         check(
             &binary_header(client, &[3, 0, 4, 1, 2, 3, 4]),
-            Ok(Some(Source::Client(client))),
+            Ok(Some(Source::Client(SocketAddr::new(client, BINARY_PORT)))),
         );
         check(
             &binary_header(client, &[0; HEADER_BYTES_MAX]),
@@ -240,7 +251,8 @@ mod tests {
                 prop_assert_eq!(header(&written[..length]), Ok(None));
             }
             let length = written.len();
-            let expected = Ok(Some((Source::Client(client.to_canonical()), length)));
+            let source = SocketAddr::new(client.to_canonical(), if version_1 { port } else { BINARY_PORT });
+            let expected = Ok(Some((Source::Client(source), length)));
             prop_assert_eq!(header(&[written, trailing].concat()), expected);
         }
 

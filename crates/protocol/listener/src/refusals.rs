@@ -38,6 +38,7 @@ impl Refusals {
             result = "refused",
             protocol,
             address = %client.address,
+            port = client.port,
             reason = "limit",
             limit = limit.setting(),
             untold = suppressed,

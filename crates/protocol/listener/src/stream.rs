@@ -30,6 +30,11 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {
         false
     }
 
+    /// Returns the peer's TCP port, for a stream that has no layer yet.
+    fn peer_port(&self) -> Option<u16> {
+        None
+    }
+
     /// Removes the compression layer, and returns the inner stream with any uncompressed bytes already received.
     /// Returns `None` if there is no such layer.
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {
@@ -66,6 +71,10 @@ impl ByteStream for tokio::net::TcpStream {
 
     fn is_reset(&self) -> bool {
         self.peer_addr().is_err()
+    }
+
+    fn peer_port(&self) -> Option<u16> {
+        self.peer_addr().ok().map(|peer| peer.port())
     }
 
     #[cfg(target_os = "linux")]
@@ -119,6 +128,10 @@ impl ByteStream for Box<dyn ByteStream> {
 
     fn is_reset(&self) -> bool {
         (**self).is_reset()
+    }
+
+    fn peer_port(&self) -> Option<u16> {
+        (**self).peer_port()
     }
 
     fn has_stopped_sending(&self) -> bool {

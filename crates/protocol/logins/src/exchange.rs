@@ -468,6 +468,7 @@ impl Exchange<'_> {
             repeated,
             limit = limit.map(Limit::setting),
             address = %self.client.address,
+            port = self.client.port,
             tls = self.request.secure,
             home = self.backend.as_ref().map(BackendServer::as_str),
             account = self.named.acts_for.as_deref(),

@@ -144,7 +144,7 @@ impl AuthConnection<'_> {
             encrypted: login.is_secured,
             ..Protection::default()
         };
-        let client = self.client(login.client);
+        let client = self.client(login.client).at_port(login.client.and(login.port));
         let offered = Mechanisms::offered(&logins.options, &client, &protection, storage());
         let Some(mechanism) = login.mechanism.filter(|one| offered.has(*one)) else {
             // RFC 8314 §4.1: no password without TLS.

@@ -11,8 +11,9 @@ use crate::connection::Connection;
 /// Maximum length of a client-supplied value in the log.
 const LOGGED_BYTES_MAX: usize = 64;
 
-/// The field in which a webmail passes its user's address.
+/// The fields in which a webmail passes its user's address and port.
 const CLIENT_ADDRESS: &str = "x-originating-ip";
+const CLIENT_PORT: &str = "x-originating-port";
 
 /// The ID name of the service that reads mail for Outlook on phones. It enables UIDONLY whenever offered, then uses
 /// sequence numbers anyway.
@@ -54,16 +55,17 @@ fn apply_originating_ip(connection: &mut Connection, fields: &[(String, Option<S
     if connection.session.login.is_some() || !trusted {
         return;
     }
-    let mut fields = fields.iter();
-    let address = fields
-        .find(|(field, _)| field.eq_ignore_ascii_case(CLIENT_ADDRESS))
-        .and_then(|(_, value)| value.as_deref()?.parse().ok());
-    if let Some(address) = address {
+    let field = |name: &str| {
+        let found = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
+        found.and_then(|(_, value)| value.as_deref())
+    };
+    if let Some(address) = field(CLIENT_ADDRESS).and_then(|address| address.parse().ok()) {
         // The hop from the webmail to this server is unchanged.
         let client = Client {
             is_local: connection.peer.is_local,
             ..services.connections.admission.networks().client(address)
         };
+        let client = client.at_port(field(CLIENT_PORT).and_then(|port| port.parse().ok()));
         let named_by = std::mem::replace(&mut connection.peer, client);
         // The named client may itself be a webmail and name another address.
         connection.webmail.get_or_insert(named_by);

@@ -26,6 +26,8 @@ pub(crate) struct Login<'a> {
     pub(crate) mechanism: Option<Mechanism>,
     /// The mail client's address.
     pub(crate) client: Option<IpAddr>,
+    /// Its port.
+    pub(crate) port: Option<u16>,
     /// Whether the mail client's connection is secure.
     pub(crate) is_secured: bool,
     /// The initial response, in base64.
@@ -64,12 +66,14 @@ impl<'a> Login<'a> {
             id: parameters.next()?.parse().ok()?,
             mechanism: parameters.next()?.parse().ok(),
             client: None,
+            port: None,
             is_secured: false,
             initial: None,
         };
         for parameter in parameters {
             match parameter.split_once('=').unwrap_or((parameter, "")) {
                 ("rip", address) => login.client = address.parse().ok(),
+                ("rport", port) => login.port = port.parse().ok(),
                 ("secured", _) => login.is_secured = true,
                 // Always the last parameter; anything after it is ignored. Exim sends it empty if there is no initial
                 // response.
@@ -114,6 +118,7 @@ mod tests {
             id: 2,
             mechanism: Some(Mechanism::Plain),
             client: "192.0.2.7".parse().ok(),
+            port: None,
             is_secured: true,
             initial: Some("AGEAYg=="),
         };
@@ -123,10 +128,15 @@ mod tests {
             id: 1,
             mechanism: Some(Mechanism::Login),
             client: "2001:db8::7".parse().ok(),
+            port: None,
             is_secured: false,
             initial: None,
         };
         assert_eq!(login(exim), expected);
+        assert_eq!(
+            login("AUTH\t1\tPLAIN\trip=192.0.2.7\trport=50123").port,
+            Some(50123)
+        );
     }
 
     /// A client must not be able to inject parameters through its own message.

@@ -2,7 +2,7 @@
 //!
 //! A role reports an attempt as an event with the target [`AUTH_TARGET`] and these fields, of which only the first two
 //! are required: `result` (`ok`, `failed` or `refused`), `protocol`, `mechanism`, `reason`, `limit` (a setting's name),
-//! `untold` (rejections suppressed since the previous line), `address`, `tls`, `home` (the backend that the session is
+//! `untold` (rejections suppressed since the previous line), `address`, `port`, `tls`, `home` (the backend that the session is
 //! passed through to), `account` (the account that a master user logs in to), `user`. These events go only to this log.
 //! Client-controlled names come last and are quoted, so that they cannot forge another field.
 
@@ -60,6 +60,7 @@ struct Attempt {
     limit: String,
     suppressed: u64,
     address: Option<IpAddr>,
+    port: Option<u64>,
     tls: bool,
     is_repeated: bool,
     backend: String,
@@ -87,6 +88,10 @@ impl Attempt {
             reason.push_str(" home=");
             reason.push_str(&server(&self.backend));
         }
+        // Installed fail2ban filters match failures only without further fields.
+        if let Some(port) = self.port.filter(|_| self.result == "ok") {
+            reason.push_str(&format!(" port={port}"));
+        }
         if !self.account.is_empty() {
             reason.push_str(&format!(" account={:?}", self.account));
         }
@@ -108,6 +113,7 @@ impl Attempt {
             "protocol": word(&self.protocol),
             "mechanism": word(&self.mechanism),
             "address": self.address,
+            "port": self.port,
             "tls": self.tls,
             "reason": word(&self.reason),
             "user": self.user,
@@ -190,6 +196,8 @@ impl Visit for Attempt {
     fn record_u64(&mut self, field: &Field, value: u64) {
         if field.name() == "untold" {
             self.suppressed = value;
+        } else if field.name() == "port" {
+            self.port = Some(value);
         }
     }
 
@@ -235,6 +243,22 @@ mod tests {
             (object["limit"].as_str(), object["untold"].as_u64()),
             (Some("limits.connections_max"), Some(7))
         );
+    }
+
+    #[test]
+    fn port_is_in_every_json_line_and_in_the_text_of_a_success() {
+        for (result, is_in_text) in [("ok", true), ("failed", false), ("refused", false)] {
+            let attempt = Attempt {
+                result: result.to_owned(),
+                port: Some(50123),
+                ..attempt("anna")
+            };
+            assert_eq!(
+                attempt.text("T").ends_with(" port=50123 user=\"anna\"\n"),
+                is_in_text
+            );
+            assert!(attempt.json("T").contains("\"port\":50123"));
+        }
     }
 
     #[test]
