@@ -111,6 +111,7 @@ def test_theft_shows_on_both_first_screens(visitor: Visitor, server: Server, ann
     for stranger in range(5):
         server.guess_password(anna, f"192.0.2.{stranger + 1}")
     visitor.page.reload()
-    visitor.sees("collector@example.net", "Mail thief", "Failed login \u00d7\u00a05")
+    visitor.sees("collector@example.net", "Mail thief", "Failed login \u00d7\u00a05", "Several clients")
+    assert "192.0.2.5" not in visitor.page.locator("main").inner_text()
     visitor.log_in_staff(server.token(anna.partition("@")[2], "help-desk"), f"/accounts/{anna}")
     visitor.sees("collector@example.net", "Mail thief", "Failed login \u00d7\u00a05")

@@ -3182,6 +3182,9 @@ pub struct EntryPolicy {
     /// From feature level 14 on.
     #[prost(bool, tag = "13")]
     pub has_full_history: bool,
+    /// From feature level 16 on.
+    #[prost(bool, tag = "14")]
+    pub keeps_unusual_logins: bool,
 }
 /// The Message-IDs in the header of a reply, each as the THREADID that it would name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -47,6 +47,8 @@ pub struct EntryPolicy {
     pub history: Option<Duration>,
     /// Whether the history names what securing disables, and prefers the owner's failed logins. From feature level 14 on.
     pub has_full_history: bool,
+    /// Whether a device with many addresses displaces its own logins from the history, and not the oldest. From feature level 16 on.
+    pub keeps_unusual_logins: bool,
     /// Who or what caused the entry. From feature level 13 on.
     pub attribution: Option<Box<Attribution>>,
 }
@@ -133,6 +135,7 @@ impl EntryPolicy {
             lineages: Vec::new(),
             history: self.history,
             has_full_history: self.has_full_history,
+            keeps_unusual_logins: self.keeps_unusual_logins,
             attribution: None,
         }
     }

@@ -57,6 +57,14 @@ function byDevice(logins) {
   return Array.from(devices.values(), merged).sort((one, other) => other.until.localeCompare(one.until));
 }
 
+/** The latest failure does not speak for the others. @param {HistoryItem} row @param {HistoryItem[]} failures */
+function failuresCells(row, failures) {
+  const differ = (/** @type {"actor" | "detail"} */ field) =>
+    new Set(failures.map((item) => JSON.stringify(item[field]))).size > 1;
+  const cells = historyCells(differ("detail") ? { ...row, detail: null } : row);
+  return differ("actor") ? { ...cells, [t`By`]: t`Several clients` } : cells;
+}
+
 /** Failures share one row, so that no number of them hides a login. @param {Account} account */
 async function loginsCard(account) {
   /** @type {HistoryPage[]} */
@@ -67,7 +75,9 @@ async function loginsCard(account) {
   return card(
     t`Recent logins`,
     link(withQuery(accountPath(account, "history"), { show: "logins" }), t`All logins`),
-    table(rows, t`No login is recorded.`, historyCells),
+    table(rows, t`No login is recorded.`, (row) =>
+      row.kind === "login" ? historyCells(row) : failuresCells(row, failures.items),
+    ),
     isOwner() && hint(t`Failed logins by strangers are common. If a successful one was not yours, secure your account.`),
   );
 }

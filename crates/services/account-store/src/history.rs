@@ -56,7 +56,7 @@ impl PendingTallies {
     pub(crate) fn add(&mut self, account: AccountId, item: &HistoryItem, is_returned: bool) {
         let pending = self.accounts.get_or_insert_mut(account, Pending::default);
         self.items -= pending.tallies.items.len() as u64;
-        if pending.tallies.add(item, TallyEviction::Strangers) || is_returned {
+        if pending.tallies.add(item, TallyEviction::Common) || is_returned {
             pending.due = Timestamp(0);
         }
         self.items += pending.tallies.items.len() as u64;

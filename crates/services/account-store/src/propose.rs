@@ -273,6 +273,7 @@ impl AccountStore {
                 records_release: level >= FeatureLevel::QUEUE_RELEASES,
                 has_complete_events: level >= FeatureLevel::COMPLETE_EVENTS,
                 has_full_history: level >= FeatureLevel::CONSOLE,
+                keeps_unusual_logins: level >= FeatureLevel::UNUSUAL_LOGINS,
                 clock: (level >= FeatureLevel::CLOCK_CORRECTION).then(|| {
                     match self.environment().clock_doubt() {
                         Some(_) => ClockTrust::Doubted,

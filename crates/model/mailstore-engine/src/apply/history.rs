@@ -96,7 +96,9 @@ pub(super) fn store_tallies(work: &mut Workspace<'_>, entry: &Entry) -> Result<(
     let newer = policy.attribution.as_ref().map_or(&[][..], |by| &by.tallies);
     let is_due = (!newer.is_empty() || is_pruning(&entry.command)) && !work.erases_history;
     if let Some(retention) = policy.history.filter(|retention| is_due && !retention.is_zero()) {
-        let eviction = if policy.has_full_history {
+        let eviction = if policy.keeps_unusual_logins {
+            TallyEviction::Common
+        } else if policy.has_full_history {
             TallyEviction::Strangers
         } else {
             TallyEviction::Oldest

@@ -74,7 +74,7 @@ pub fn is_history_overdue(rows: &dyn ReadRows, horizon: Option<Timestamp>) -> Re
                 .any(|ring| ring.first < ring.next && is_old(ring.oldest))
     };
     Ok(history_rings(rows)?.is_some_and(has_old_item)
-        || tallies(rows, &[], Timestamp(0), TallyEviction::Strangers)?
+        || tallies(rows, &[], Timestamp(0), TallyEviction::Common)?
             .items
             .iter()
             .any(|item| is_old(item.until)))
@@ -90,7 +90,7 @@ pub fn history(
     counted: &Tallies,
     retained: Range<Timestamp>,
 ) -> Result<History, ReadError> {
-    let tallies = tallies(rows, &counted.items, retained.start, TallyEviction::Strangers)?;
+    let tallies = tallies(rows, &counted.items, retained.start, TallyEviction::Common)?;
     // A cursor sorts by time, and then by the key of a row or the hash of a tally.
     let cursor = |item: &HistoryItem, rank: u64| format!("{:016x}{rank:016x}", item.until);
     let mut all: Vec<_> = tallies

@@ -138,6 +138,22 @@ impl HistoryItem {
         Some(&self.actor.as_ref()?.address)
     }
 
+    /// Returns what identifies the actor's device at any address.
+    fn device(&self) -> Option<(&str, &str, &str, Option<u32>)> {
+        let actor = self.actor.as_ref()?;
+        Some((
+            &actor.name,
+            &actor.protocol,
+            &actor.program,
+            actor.app_password_number,
+        ))
+    }
+
+    /// Returns the first two numbers of the client's address, which stand for its provider.
+    fn network(&self) -> impl Iterator<Item = &str> {
+        self.client().unwrap_or_default().split(['.', ':']).take(2)
+    }
+
     /// Names the first of these UIDs.
     pub fn set_uids(&mut self, uids: &UidSet) {
         let ranges = uids.ranges().take(UID_RANGES_MAX);
@@ -198,13 +214,16 @@ impl HistoryItem {
     }
 }
 
-/// Which failed login gives way to a new one.
+/// Which login or failed login gives way to a new one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TallyEviction {
     /// The oldest, as below feature level 14.
     Oldest,
     /// The rarest from an address without a successful login, so that guesses do not hide a device with an outdated password.
     Strangers,
+    /// As `Strangers` for a failure. For a login, the oldest of the device with the most addresses, so that a phone that roams does not hide
+    /// a thief. From feature level 16 on.
+    Common,
 }
 
 /// The counts of an account's logins and refusals, which have no log entries of their own.
@@ -246,6 +265,16 @@ impl Tallies {
                 .filter(move |(_, item)| item.kind() == kind)
         };
         let (oldest, _) = of_kind(kind).nth(capacity)?;
+        if eviction == TallyEviction::Common && kind == HistoryKind::Login {
+            // Programs without a name differ only by their networks.
+            let commonness = |item: &HistoryItem| {
+                let of_device = || of_kind(kind).filter(|(_, other)| other.device() == item.device());
+                let in_network = of_device().filter(|(_, other)| other.network().eq(item.network()));
+                (of_device().count(), in_network.count())
+            };
+            let commonest = of_kind(kind).max_by_key(|(position, item)| (commonness(item), *position));
+            return commonest.map(|(position, _)| position);
+        }
         if eviction == TallyEviction::Oldest || kind != HistoryKind::LoginFailed {
             return Some(oldest);
         }
@@ -262,6 +291,33 @@ impl Tallies {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn roaming_device_displaces_only_its_own_logins() {
+        let login = |until: u64, address: String, program: &str| HistoryItem {
+            until,
+            actor: Some(Actor {
+                address,
+                program: program.to_owned(),
+                ..Actor::default()
+            }),
+            ..HistoryKind::Login.into()
+        };
+        // The thief has another program in the phone's network, or the same one in another network.
+        for (address, program) in [("192.0.9.9", "curl"), ("203.0.113.9", "Mail")] {
+            for (eviction, stays) in [(TallyEviction::Strangers, false), (TallyEviction::Common, true)] {
+                let thief = login(1, address.to_owned(), program);
+                let mut tallies = Tallies::default();
+                tallies.add(&thief, eviction);
+                for number in 2..=41 {
+                    tallies.add(&login(number, format!("192.0.2.{number}"), "Mail"), eviction);
+                }
+                assert_eq!(tallies.items.contains(&thief), stays);
+                assert_eq!((tallies.items.len(), tallies.items[0].until), (32, 41));
+                assert_eq!(tallies.dropped, if stays { 10 } else { 9 });
+            }
+        }
+    }
 
     #[test]
     fn guesses_do_not_hide_the_failure_of_a_known_device() {
