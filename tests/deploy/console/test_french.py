@@ -1,5 +1,6 @@
 """A French help desk works through the tickets of the demo's customers."""
 
+import email.policy
 import re
 
 import pytest
@@ -74,3 +75,17 @@ def test_errors_are_french_and_fit_a_phone(visitor: Visitor, server: Server, ann
     visitor.audit()
     visitor.log_in_staff(server.site_token, f"/find/{anna}")
     visitor.audit_tabs()
+
+
+def test_notice_of_a_new_app_password_is_in_french_and_names_the_provider(
+    visitor: Visitor, server: Server, anna: str
+) -> None:
+    visitor.log_in_user(anna)
+    visitor.press("Ajouter un mot de passe d\u2019application")
+    visitor.dialog.get_by_label("Nom", exact=True).fill("tablette")
+    visitor.page.keyboard.press("Enter")
+    with server.imap(anna, visitor.take_code("Fermer")) as imap:
+        imap.select()
+        notice = email.message_from_bytes(imap.fetch("*", "BODY[]")[1][0][1], policy=email.policy.default)
+    assert re.fullmatch(r"\[.+\] Un mot de passe d.application a été ajouté à votre compte", notice["subject"])
+    assert "tablette" in notice.get_content() and not ENGLISH.findall(notice.get_content())

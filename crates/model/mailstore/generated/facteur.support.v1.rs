@@ -125,6 +125,19 @@ pub struct Attribution {
     /// The logins and refusals that the leader has counted since an earlier entry.
     #[prost(message, repeated, tag = "5")]
     pub tallies: ::prost::alloc::vec::Vec<HistoryItem>,
+    /// For the leader only; no entry has it.
+    #[prost(message, optional, tag = "6")]
+    pub notice_style: ::core::option::Option<NoticeStyle>,
+}
+/// How to word a notice that a request causes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoticeStyle {
+    /// A primary language subtag, such as `fr`. An unknown one stands for English.
+    #[prost(string, tag = "1")]
+    pub language: ::prost::alloc::string::String,
+    /// The provider's name as the console shows it; empty without a console.
+    #[prost(string, tag = "2")]
+    pub provider: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

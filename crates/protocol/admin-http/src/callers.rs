@@ -6,13 +6,14 @@ use admin_access::tokens::{self, TokenFault};
 use admin_access::{Authority, Guard};
 use audit::{Actor, Via};
 use axum::extract::FromRequestParts;
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{ACCEPT_LANGUAGE, AUTHORIZATION};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, Login, LoginFailure};
+use mailstore::support::NoticeStyle;
 use oauth::Identity;
 use sasl::{Mechanism, Secret};
 use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
@@ -255,10 +256,53 @@ impl FromRequestParts<Arc<Shared>> for Owner {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
         let origin = origin(parts)?;
-        if let Some(claims) = shared.ticket(&parts.headers)? {
-            return shared.owner_of(claims, origin, &parts.method).await;
+        let Self(guard, account) = match shared.ticket(&parts.headers)? {
+            Some(claims) => shared.owner_of(claims, origin, &parts.method).await?,
+            None => shared.owner(&shared.user_login(&parts.headers, origin).await?.0, origin),
+        };
+        let console = shared.options.console.as_ref();
+        let style = NoticeStyle {
+            language: notice_language(&parts.headers).to_owned(),
+            provider: console.map(|console| console.name.clone()).unwrap_or_default(),
+        };
+        Ok(Self(guard.with_notice_style(style), account))
+    }
+}
+
+/// Returns the language of notices that the request prefers (RFC 9110 §12.5.4).
+fn notice_language(headers: &HeaderMap) -> &'static str {
+    let accepted = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
+    let mut best = ("en", 0.0_f32);
+    for range in accepted.unwrap_or_default().to_ascii_lowercase().split(',') {
+        let (tag, weight) = range.split_once(';').unwrap_or((range, "q=1"));
+        let weight = weight.trim().trim_start_matches("q=").parse().unwrap_or(0.0);
+        let primary = tag.trim().split('-').next();
+        if let Some(language) = ["en", "fr"].into_iter().find(|known| Some(*known) == primary)
+            && weight > best.1
+        {
+            best = (language, weight);
         }
-        let (login, _) = shared.user_login(&parts.headers, origin).await?;
-        Ok(shared.owner(&login, origin))
+    }
+    best.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_take_the_most_preferred_language_that_they_have() {
+        for (accepted, expected) in [
+            ("", "en"),
+            ("fr-CH, fr;q=0.9, en;q=0.8", "fr"),
+            ("de, FR;q=0.5", "fr"),
+            ("fr;q=0.4, en ; q=0.6", "en"),
+            ("en-GB,fr", "en"),
+            ("fr;q=0", "en"),
+            ("fry", "en"),
+        ] {
+            let headers = HeaderMap::from_iter([(ACCEPT_LANGUAGE, accepted.parse().expect("a header"))]);
+            assert_eq!(notice_language(&headers), expected, "{accepted}");
+        }
     }
 }

@@ -211,6 +211,7 @@ impl AccountStore {
             by.decisions = Vec::new();
             by.tallies = Vec::new();
         }
+        by.notice_style = None;
         let tallies = self.tallies().lock().take(account, entry.time);
         let actor = by.actor.clone();
         // `by` has tallies already only if an administrator supplied them, as the demo does to invent a history.

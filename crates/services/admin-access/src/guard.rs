@@ -99,13 +99,14 @@ impl Ports {
         };
         Guard {
             ports: Arc::clone(self),
-            administration: (self.administration)(authority.agent(), by),
+            administration: (self.administration)(authority.agent(), by.clone()),
             import: Arc::clone(&self.import),
             export: Arc::clone(&self.export),
             lists: Arc::clone(&self.lists),
             backups: Arc::clone(&self.backups),
             actor,
             authority,
+            by,
         }
     }
 }
@@ -122,9 +123,18 @@ pub struct Guard {
     pub(crate) backups: Arc<dyn Backups>,
     actor: Actor,
     authority: Authority,
+    by: Attribution,
 }
 
 impl Guard {
+    /// Sets how the notices are worded that the caller's changes cause.
+    #[must_use]
+    pub fn with_notice_style(mut self, style: support::NoticeStyle) -> Self {
+        self.by.notice_style = Some(style);
+        self.administration = (self.ports.administration)(self.authority.agent(), self.by.clone());
+        self
+    }
+
     pub(crate) fn is_site_admin(&self) -> bool {
         self.authority == Authority::SITE_ADMIN
     }

@@ -1,5 +1,7 @@
 //! Tells owners of a new app password or forward that was set up with their login, because that may be stolen.
 
+mod french;
+
 use std::time::Duration;
 
 use account_store::tables;
@@ -8,7 +10,7 @@ use mailstore::command::{AccountCommand, Command};
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::login::LoginChange;
 use mailstore::script::TrackingKey;
-use mailstore::support::{Attribution, Party};
+use mailstore::support::{Attribution, NoticeStyle, Party};
 use mailstore::target::BoundTargets;
 use mailstore::{AccountId, RequestId, StoreError};
 
@@ -16,13 +18,19 @@ use crate::owner_notices::{OwnerNotice, OwnerNotifier};
 
 /// For how long a repetition of the same request causes no second notice.
 const REPETITION_MAX: Duration = Duration::from_hours(1);
-const ADVICE: &str = "If that was you, there is nothing to do.\n\nOtherwise somebody else can use your account, and a new password does \
-    not end this. Open the page of your account and choose \"Somebody is using my account\", or ask your help desk to secure it.";
 
 /// The notice of one change.
 pub struct AccessNotice {
-    subject: &'static str,
+    subject: String,
     text: String,
+}
+
+/// The access that a change has added.
+enum Access<'a> {
+    /// An app password with this name.
+    AppPassword(&'a str),
+    /// A forward to these addresses.
+    Forward(String),
 }
 
 impl AccessNotice {
@@ -33,14 +41,10 @@ impl AccessNotice {
         let Command::Account(command) = command else {
             return None;
         };
-        let (subject, change) = match command {
-            AccountCommand::ChangeLogin(LoginChange::AddAppPassword(new)) => (
-                "An app password was added to your account",
-                format!(
-                    "The app password \"{}\" was added to your account",
-                    new.name.as_str()
-                ),
-            ),
+        let access = match command {
+            AccountCommand::ChangeLogin(LoginChange::AddAppPassword(new)) => {
+                Access::AppPassword(new.name.as_str())
+            }
             AccountCommand::Forwarding(ForwardingCommand::SetForward(forward)) => {
                 forwarded(&forward.targets)?
             }
@@ -49,19 +53,45 @@ impl AccessNotice {
             }
             _ => return None,
         };
-        let origin = match actor.address.as_str() {
-            "" => String::new(),
-            address => format!(", from the IP address {address}"),
+        let client = Some(actor.address.as_str()).filter(|address| !address.is_empty());
+        let NoticeStyle { language, provider } = by.notice_style.clone().unwrap_or_default();
+        let mut notice = match language.as_str() {
+            "fr" => french::notice(&access, client),
+            _ => Self::english(&access, client),
         };
-        let text = format!("{change}{origin}.\n\n{ADVICE}");
-        Some(Self { subject, text })
+        if !provider.is_empty() {
+            notice.subject = format!("[{provider}] {}", notice.subject);
+            notice.text = format!("{}\n\n{provider}", notice.text);
+        }
+        Some(notice)
+    }
+
+    fn english(access: &Access<'_>, client: Option<&str>) -> Self {
+        let (subject, change) = match access {
+            Access::AppPassword(name) => (
+                "An app password was added to your account",
+                format!("The app password \"{name}\" was added to your account"),
+            ),
+            Access::Forward(targets) => (
+                "Your mail is now forwarded",
+                format!("A forward of your mail to {targets} was set up"),
+            ),
+        };
+        let origin = client.map(|address| format!(", from the IP address {address}"));
+        let text = format!(
+            "{change}{}.\n\nIf that was you, there is nothing to do.\n\nOtherwise somebody else can use your account, and a new password \
+             does not end this. Open the page of your account and choose \"Somebody is using my account\", or ask your help desk to \
+             secure it.",
+            origin.unwrap_or_default()
+        );
+        let subject = subject.to_owned();
+        Self { subject, text }
     }
 }
 
-fn forwarded(targets: &BoundTargets) -> Option<(&'static str, String)> {
+fn forwarded(targets: &BoundTargets) -> Option<Access<'static>> {
     let addresses: Vec<_> = targets.iter().map(|target| target.address.as_str()).collect();
-    let change = format!("A forward of your mail to {} was set up", addresses.join(", "));
-    (!addresses.is_empty()).then_some(("Your mail is now forwarded", change))
+    (!addresses.is_empty()).then(|| Access::Forward(addresses.join(", ")))
 }
 
 /// Stores those notices.
@@ -86,7 +116,7 @@ impl AccessNotices {
                 .await?
                 .address;
             let notice = OwnerNotice {
-                bytes: notifier.compose_notice(&address, notice.subject, &notice.text),
+                bytes: notifier.compose_notice(&address, &notice.subject, &notice.text),
                 about: TrackingKey::of(&[b"new access", &request.session.0, &request.sequence.to_be_bytes()]),
                 pause: REPETITION_MAX,
             };
