@@ -6,6 +6,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::task::TaskTracker;
 
 use crate::admission::{Admission, AdmissionPermit, ConnectionLimits};
+use crate::backlog::Backlog;
 use crate::client::Client;
 use crate::drain::Drain;
 use crate::error::ServeError;
@@ -74,6 +75,7 @@ impl Connections {
     /// Passes the new connections of a listener to `serve`, until shutdown. While [`receive`](Self::receive) refuses some for lack of
     /// CPU, it leaves most in the kernel's backlog.
     pub async fn accept(&self, listener: &Listener, mut serve: impl FnMut(Box<dyn ByteStream>, Peer)) {
+        let mut backlog = Backlog::new(self.admission.backlog());
         loop {
             let accept = async {
                 self.load.cpu.pace_accept().await;
@@ -84,7 +86,12 @@ impl Connections {
                 accepted = accept => accepted,
             };
             match accepted {
-                Ok((stream, peer)) => serve(stream, peer),
+                Ok((stream, peer)) => {
+                    if let Some(length) = backlog.count(self.load.cpu.is_shedding()) {
+                        listener.set_backlog(length);
+                    }
+                    serve(stream, peer);
+                }
                 Err(error) => {
                     tracing::warn!(error = %ServeError::Accept(error), "failed to accept a connection; retrying");
                     tokio::time::sleep(ACCEPT_PAUSE).await;

@@ -10,6 +10,7 @@
 #![deny(missing_docs)]
 
 mod admission;
+mod backlog;
 mod client;
 mod connections;
 mod cpu_gate;

@@ -80,6 +80,17 @@ impl Listener {
         }
     }
 
+    /// Changes the length of the kernel's backlog. The connections in it stay.
+    pub(crate) fn set_backlog(&self, length: u32) {
+        let socket = match self {
+            Self::Tcp(listener) => socket2::SockRef::from(listener),
+            Self::Unix(listener) => socket2::SockRef::from(listener),
+        };
+        if let Err(error) = socket.listen(i32::try_from(length).unwrap_or(i32::MAX)) {
+            tracing::debug!(%error, length, "failed to change the backlog of a listener");
+        }
+    }
+
     /// Returns the address of a TCP socket.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
