@@ -102,31 +102,26 @@ impl Job for SnapshotScrub {
             return self.step(group, check).await;
         }
         let snapshots = self.replicas.snapshots();
-        let damaged = snapshots.iter().find(|(.., snapshot)| snapshot.is_damaged());
-        // Only this process knows of the damage, so the next one must read that snapshot again.
-        if damaged.is_none() {
-            self.save().await?;
-        }
-        match (self.due_group(), damaged) {
-            (Some(first), _) => {
-                match snapshots.iter().find(|(group, ..)| *group >= first) {
-                    Some((group, _, snapshot)) => self.check = Some((*group, snapshot.check())),
-                    None => {
-                        tracing::info!("the scrub has verified all snapshots");
-                        self.position = Position::Finished(self.now());
-                    }
-                }
-                Ok(Duration::ZERO)
-            }
-            (None, Some((group, ..))) => Err(RoundError::of(
+        // Only this process knows of the damage, so the position is not saved. A pass that went on would count as a success.
+        if let Some((group, ..)) = snapshots.iter().find(|(.., snapshot)| snapshot.is_damaged()) {
+            return Err(RoundError::of(
                 format_args!("group {}", group.0),
                 "its snapshot is damaged, and has not been written again yet",
-            )),
-            (None, None) => Ok(self
-                .options
-                .interval
-                .map_or(IDLE_PAUSE, |interval| interval.min(IDLE_PAUSE))),
+            ));
         }
+        self.save().await?;
+        let Some(first) = self.due_group() else {
+            let interval = self.options.interval;
+            return Ok(interval.map_or(IDLE_PAUSE, |interval| interval.min(IDLE_PAUSE)));
+        };
+        match snapshots.iter().find(|(group, ..)| *group >= first) {
+            Some((group, _, snapshot)) => self.check = Some((*group, snapshot.check())),
+            None => {
+                tracing::info!("the scrub has verified all snapshots");
+                self.position = Position::Finished(self.now());
+            }
+        }
+        Ok(Duration::ZERO)
     }
 }
 

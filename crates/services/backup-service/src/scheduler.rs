@@ -39,6 +39,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(30);
 const INCOMPLETE_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// Interval between prunes.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(20);
+const HUNG: &str = "saving its changes has made no progress for ten minutes";
 const PRUNING_SUSPENDED: &str =
     "a file is missing or damaged, so expired data is not removed; `facteur backup verify` names it";
 
@@ -69,7 +70,8 @@ impl Job for LogBackup<'_> {
             if self.busy.insert(id) {
                 self.saving.push(Box::pin(async move {
                     let _permit = permits.acquire().await;
-                    agent.save_or_hand_off(id, &group).await;
+                    let on_hang = || group.failures.lock().entries = Some(HUNG.to_owned());
+                    jobs::report_hang(agent.save_or_hand_off(id, &group), on_hang).await;
                     id
                 }));
             }

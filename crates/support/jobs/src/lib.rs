@@ -6,11 +6,13 @@
 //! Not here: the workers of queues, which retry each item by itself.
 #![deny(missing_docs)]
 
+mod hang;
 mod health;
 mod job;
 mod name;
 mod runner;
 
+pub use hang::report_hang;
 pub use health::{EARLY_RETRY, FAILING_AFTER, JobHealth, JobStatus};
 pub use job::{Job, NEVER, Round, RoundError, Schedule};
 pub use name::JobName;
