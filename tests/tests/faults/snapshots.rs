@@ -165,3 +165,19 @@ fn new_data_key_waits_for_an_intact_snapshot() {
         server.has_logged(&["dropped unused data keys"]).then_some(())
     });
 }
+
+#[test]
+fn salvage_of_a_damaged_snapshot_names_a_remedy_that_works() {
+    let scratch = Scratch::new();
+    let mut server = with_snapshot(on("fjall"));
+    server.stop();
+    damage_pack(&server);
+    let ended = server.administer(&["salvage", "--to", &scratch.join("out").to_string_lossy()], "");
+    assert_eq!(ended.status.code(), Some(70), "{ended}");
+    assert!(
+        ended.errors.contains("use `facteur export`") && !ended.errors.contains("salvage --to"),
+        "{ended}"
+    );
+    server.restart();
+    assert_has_mail(&server);
+}

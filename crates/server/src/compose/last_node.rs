@@ -77,7 +77,12 @@ pub fn start<'a>(
         let takeover = Takeover::after(own.max(witnessed.takeover.0), Machine.now());
         let gaps = storage.replicas.drop_other_voters(policy, takeover).await;
         let gaps = or_exit_on_start_error(gaps, "cannot start");
-        let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;
+        let gaps = gaps.map_err(|failure| match failure.exit() {
+            Exit::Software if is_copy => failure.advise(
+                "a salvage needs intact snapshots. If this node still starts, use `facteur export`; otherwise salvage another node, or restore a backup",
+            ),
+            _ => with_remedy(failure, &storage.replicas),
+        })?;
         Storage::start_replicas(&storage.replicas).await?;
         Ok((storage, gaps, takeover))
     })

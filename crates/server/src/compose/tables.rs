@@ -95,8 +95,8 @@ pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failur
         damaged_snapshots = verify_snapshots(context, log);
         if !damaged_snapshots.is_empty() {
             tracing::warn!(
-                kept = ?stored,
-                configured = ?format,
+                kept = %stored,
+                configured = %format,
                 "keeping the old tables, because a snapshot is damaged; a start after it has been written again rebuilds them"
             );
             format = stored;

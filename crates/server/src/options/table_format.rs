@@ -1,5 +1,6 @@
 //! The form in which a data directory holds its tables.
 
+use std::fmt;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -30,6 +31,20 @@ pub enum TableKey {
     Data(DataKeyNumber),
     /// Another version has encrypted them, in a way that this one cannot read.
     Foreign,
+}
+
+impl fmt::Display for TableFormat {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.layout {
+            Layout::Sled(shards) => write!(formatter, "sled with {} shards", shards.get())?,
+            Layout::Fjall => formatter.write_str("fjall")?,
+        }
+        match self.key {
+            TableKey::None => formatter.write_str(", not encrypted"),
+            TableKey::Data(key) => write!(formatter, ", with data key {key}"),
+            TableKey::Foreign => formatter.write_str(", encrypted by another version"),
+        }
+    }
 }
 
 impl TableFormat {

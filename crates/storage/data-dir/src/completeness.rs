@@ -78,11 +78,15 @@ pub fn remedy_for_mounts(data: &Path, missing: &[MissingPart]) -> Option<String>
         MissingPart::Mount(part) => Some(mounts::record_path(data, part).display().to_string()),
         MissingPart::Id | MissingPart::Log | MissingPart::Watermark | MissingPart::Blobs => None,
     });
-    let records = records.collect::<Option<Vec<_>>>()?.join(" and ");
-    Some(format!(
-        "mount it, and start again. To give the mount up, copy its files into that directory. If they are lost, the node can rebuild \
-         the tables from the snapshots, or the snapshots from the tables, once you remove {records}"
-    ))
+    Some(match &records.collect::<Option<Vec<_>>>()?[..] {
+        [record] => format!(
+            "mount it, and start again. To give the mount up, copy its files into that directory. If they are lost, the node can rebuild \
+             the tables from the snapshots, or the snapshots from the tables, once you remove {record}"
+        ),
+        _ => "mount both, and start again. To give the mounts up, copy their files into those directories. If both are lost, neither can be \
+              rebuilt: replace the node (`facteur node replace`), or restore a backup"
+            .to_owned(),
+    })
 }
 
 /// Checks that the directory lacks no part other than the `tolerated` ones.
@@ -147,5 +151,13 @@ mod tests {
             assert_eq!(missing_among(FILES.iter().filter(|file| *file != gone)), [part]);
         }
         assert_eq!(missing_among(&["blobs/1.blobs"]), [Log]);
+    }
+
+    #[test]
+    fn only_one_missing_mount_can_be_rebuilt_from_the_other() {
+        let both = ["tables", "snapshots"].map(MissingPart::Mount);
+        let remedy = |parts| remedy_for_mounts(Path::new("data"), parts).expect("a remedy");
+        assert!(remedy(&both[..1]).ends_with("remove data/tables.mounted"));
+        assert!(remedy(&both).contains("node replace") && !remedy(&both).contains(".mounted"));
     }
 }
