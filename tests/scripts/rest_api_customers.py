@@ -80,7 +80,7 @@ def test_each_operation_needs_its_role_and_domain(site, domain, anna, role, is_o
     site(204, f"PUT {path}/forward", FORWARD)
     caller = site if role == "site-admin" else issue(site, role, domain if is_own else add_domain(site))
     views = [f"/domains/{domain}/{name}" for name in ("aliases", "removed-accounts", "teams", "usage")]
-    views += [f"/addresses/{anna}", f"{path}/forward", f"{path}/vacation", team]
+    views += [f"/addresses/{anna}", f"{path}/forward", f"{path}/vacation", f"{path}/members", team]
     for needed, status, line, body in [
         *(("read-only", 200, f"GET {view}", None) for view in views),
         ("help-desk", 204, f"PUT {path}/vacation", VACATION | {"text": "Back soon."}),
@@ -93,6 +93,8 @@ def test_each_operation_needs_its_role_and_domain(site, domain, anna, role, is_o
         ("domain-admin", 200, f"POST /domains/{domain}/mail/remove", {"duplicates": True}),
         ("domain-admin", 200, f"PATCH {path}/protocols", {"imap": False}),
         ("domain-admin", 201, "POST /teams", {"address": f"sales@{domain}", "targets": [anna]}),
+        ("domain-admin", 201, "POST /accounts", {"address": f"help@{domain}", "members": [anna]}),
+        ("domain-admin", 200, f"PATCH {path}/members", {"remove": [USER]}),
         ("domain-admin", 200, f"PATCH {team}", {"add": [USER]}),
         ("domain-admin", 204, f"DELETE {team}", None),
         ("domain-admin", 201, "POST /tokens", new_token("read-only", domain)),
@@ -269,6 +271,31 @@ def test_customer_has_twenty_tokens_for_a_domain(customer, domain):
         assert issuer(409, "POST /tokens", new_token("read-only", domain))["code"] == "limit_reached"
     customer(204, f"DELETE /tokens/{last.name}")
     issue(customer, "read-only", domain)
+
+
+def test_members_come_and_go(customer, domain, anna):
+    support, ben = f"support@{domain}", add(customer, f"ben@{domain}")
+    path = f"/accounts/{support}/members"
+    customer(422, "POST /accounts", {"address": support, "members": [anna], "password": NEW})
+    assert USER in customer(422, "POST /accounts", {"address": support, "members": [USER]})["detail"]
+    customer(201, "POST /accounts", {"address": support, "members": [anna]})
+    assert login(anna).select(f'"Other Users/{support}/INBOX"')[0] == "OK"
+    expected = {"items": [{"id": ben["id"], "address": ben["address"], "state": "active"}]}
+    for _ in range(2):
+        assert customer(200, f"PATCH {path}", {"add": [ben["address"]], "remove": [anna]}) == expected
+    assert customer(200, f"GET {path}") == expected
+    assert login(anna).select(f'"Other Users/{support}/INBOX"')[0] == "NO"
+    assert "add[0]" in customer(422, f"PATCH {path}", {"add": [""]})["detail"]
+    audited(actor=customer.name, action="member_change", account=support, result="ok")
+
+
+def test_team_becomes_an_account_with_members(site, customer, domain, anna):
+    team = customer(201, "POST /teams", {"address": f"info@{domain}", "targets": [anna]})
+    convert = f"POST /teams/{team['id']}/convert"
+    issue(site, "help-desk", domain)(403, convert)
+    assert customer(200, convert)["id"] == team["id"]
+    assert [member["address"] for member in customer(200, f"GET /accounts/info@{domain}/members")["items"]] == [anna]
+    assert customer(404, convert)["code"] == "no_such_team"
 
 
 def test_team_lives_through_every_change(customer, domain, anna):

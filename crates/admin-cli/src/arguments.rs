@@ -21,6 +21,7 @@ use crate::commands::group::GroupCommand;
 use crate::commands::layout::LayoutCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::mailbox::MailboxCommand;
+use crate::commands::member::MemberCommand;
 use crate::commands::node::NodeCommand;
 use crate::commands::offload::{self, OffloadCommand};
 use crate::commands::queue::QueueCommand;
@@ -46,6 +47,9 @@ pub enum AdminCommand {
     /// Manage team addresses: addresses that deliver to several local or external targets
     #[command(after_help = examples::TEAM)]
     Team(CommandGroup<TeamCommand>),
+    /// Manage the members of an account: users who work in all its folders, and may send as it
+    #[command(after_help = examples::MEMBER)]
+    Member(CommandGroup<MemberCommand>),
     /// Forward the mail of an account
     Forward(CommandGroup<ForwardCommand>),
     /// Manage the vacation reply of an account
@@ -140,6 +144,7 @@ impl AdminCommand {
             Self::Account(family) => &family.common,
             Self::Alias(family) => &family.common,
             Self::Team(family) => &family.common,
+            Self::Member(family) => &family.common,
             Self::Forward(family) => &family.common,
             Self::Vacation(family) => &family.common,
             Self::Address(family) => &family.common,

@@ -16,6 +16,7 @@ pub(crate) mod layout;
 pub(crate) mod login;
 pub(crate) mod mail;
 pub(crate) mod mailbox;
+pub(crate) mod member;
 mod migration;
 pub(crate) mod node;
 pub(crate) mod offload;

@@ -420,7 +420,8 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
             DomainError::InUse | DomainError::IsAlias | DomainError::Suspended | DomainError::ForeignAliases,
         )
         | Rejection::Border(_)
-        | Rejection::Forwarding(_) => Exit::Data,
+        | Rejection::Forwarding(_)
+        | Rejection::Members(_) => Exit::Data,
         Rejection::AccountExists
         | Rejection::AddressTaken
         | Rejection::MailboxExists

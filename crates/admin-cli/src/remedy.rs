@@ -47,6 +47,7 @@ impl<'a> Subject<'a> {
                 TeamCommand::Add { address, .. } => Self::default().with_address(address),
                 _ => Self::default(),
             },
+            AdminCommand::Member(family) => Self::of(family.command.account()),
             AdminCommand::Forward(family) => Self::of(family.command.account()),
             AdminCommand::Vacation(family) => Self::of(family.command.account()),
             AdminCommand::Mailbox(family) => match &family.command {

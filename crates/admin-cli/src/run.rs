@@ -13,7 +13,7 @@ use crate::commands::{
     account, acl, alias, backup, cluster, doctor, domain, group, layout, mailbox, node, offload, queue,
     quota, restore, session, site, status, token, undelete,
 };
-use crate::commands::{address, forwarding, mail, team};
+use crate::commands::{address, forwarding, mail, member, team};
 use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
 use crate::remedy::Subject;
@@ -89,6 +89,7 @@ async fn dispatch(
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,
         AdminCommand::Team(family) => team::run(&family.command, format, service, console).await?,
+        AdminCommand::Member(family) => member::run(&family.command, format, service, console).await?,
         AdminCommand::Forward(family) => {
             forwarding::forward(&family.command, format, service, console).await?
         }

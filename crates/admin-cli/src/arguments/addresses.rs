@@ -49,3 +49,8 @@ pub(crate) fn parse_target(text: &str) -> Result<Address, String> {
     mailstore::forwarding::parse_target(&plain_address(text))
         .ok_or_else(|| naming_character("expected a mail address such as anna@example.org", text))
 }
+
+pub(crate) fn parse_member(text: &str) -> Result<Address, String> {
+    Address::prepared(&plain_address(text))
+        .ok_or_else(|| naming_character("expected the address of an account", text))
+}

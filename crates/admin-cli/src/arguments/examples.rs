@@ -13,6 +13,7 @@ pub(crate) const ACCOUNT_ADD: &str = "\
 Examples:
   facteur account add anna@example.org --storage 2GiB
   facteur account add anna@example.org --password-stdin < password.txt
+  facteur account add support@example.org --member anna@example.org --member ben@example.org
   facteur account add --file accounts.csv --quota-unit M
   facteur account add --file /etc/dovecot/users --domain example.org";
 
@@ -30,6 +31,12 @@ Examples:
   facteur team set all@example.org --file staff.txt
   facteur team include info@example.org cleo@example.org
   facteur team list --domain example.org";
+
+pub(crate) const MEMBER: &str = "\
+Examples:
+  facteur member add support@example.org anna@example.org ben@example.org
+  facteur member remove support@example.org ben@example.org
+  facteur member list support@example.org";
 
 pub(crate) const VACATION: &str = "\
 Examples:

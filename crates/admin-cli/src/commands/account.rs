@@ -9,7 +9,9 @@ use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::ForwardingError;
 use mailstore::login::LoginRules;
-use mailstore::ports::{AccountAdd, AccountPage, AccountSelector, Administration, SecretChange};
+use mailstore::ports::{
+    AccountAdd, AccountPage, AccountSelector, Administration, SecretChange, SharedAccountAdd,
+};
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
 use sasl::PasswordHash;
@@ -21,8 +23,8 @@ use super::migration::{self, MigrationCommand};
 use super::quota::{LimitArguments, changed, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
 use super::support::{self, SupportCommand};
-use super::{domain, named};
-use crate::arguments::addresses::{AccountArgument, parse_domain, parse_new_address};
+use super::{domain, named, refused};
+use crate::arguments::addresses::{AccountArgument, parse_domain, parse_member, parse_new_address};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::examples;
 use crate::console::Console;
@@ -38,12 +40,16 @@ use crate::password::{self, SecretArguments};
 pub enum AccountCommand {
     /// Create an account with its special-use mailboxes, or many accounts from a file
     ///
-    /// Prompts for the password unless --password-stdin, --hash or --file is given.
+    /// Prompts for the password unless --password-stdin, --hash, --member or --file is given.
     #[command(after_help = examples::ACCOUNT_ADD)]
     Add {
         /// Login address of the new account
         #[arg(value_parser = parse_new_address, required_unless_present = "file")]
         address: Option<Address>,
+        /// Create it without a password, for this user of the same domain to work in and send as; may be repeated
+        #[arg(long = "member", value_name = "ADDRESS", value_delimiter = ',', value_parser = parse_member,
+            conflicts_with_all = ["hash", "password_stdin", "file"])]
+        members: Vec<Address>,
         #[command(flatten)]
         secret: SecretArguments,
         #[command(flatten)]
@@ -151,6 +157,7 @@ pub(crate) async fn run(
     match command {
         AccountCommand::Add {
             address,
+            members,
             secret,
             limits,
             file,
@@ -160,9 +167,21 @@ pub(crate) async fn run(
             if let Some(path) = &file.file {
                 return account_file::add(path, file, limits, format, service, console).await;
             }
-            let address = address.clone();
+            let address = address
+                .clone()
+                .expect("invariant: the command line has an address or a file");
+            if !members.is_empty() {
+                let account = SharedAccountAdd {
+                    address: address.clone(),
+                    members: members.clone(),
+                    limits,
+                    idempotency_key: None,
+                };
+                let id = service.shared_account_add(account).await.map_err(refused)?;
+                return print_added(&address, id, format, console);
+            }
             let account = AccountAdd {
-                address: address.expect("invariant: the command line has an address or a file"),
+                address,
                 secret: password::secret(secret, console)?,
                 limits,
                 login_rules: LoginRules::default(),
@@ -325,6 +344,16 @@ async fn add(
     let warning = PasswordWarning::of(&secret, &AccountSelector::Address(address.clone()));
     let id = service.account_add(account).await;
     let id = id.map_err(|error| explain_secret_error(error, &secret))?;
+    print_added(&address, id, format, console)?;
+    warning.print(address.as_str(), format, console)
+}
+
+fn print_added(
+    address: &Address,
+    id: AccountId,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
     match format {
         Format::Table => writeln!(console.output, "Added {address} as {id}.")?,
         Format::Json => {
@@ -332,7 +361,7 @@ async fn add(
             json::write_value(console.output, &value)?;
         }
     }
-    warning.print(address.as_str(), format, console)
+    Ok(())
 }
 
 /// A warning to print after setting a password.

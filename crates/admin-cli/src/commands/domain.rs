@@ -15,6 +15,7 @@ use topology::{FeatureLevel, Topology};
 
 use super::account::AccountCommand;
 use super::acl::AclCommand;
+use super::team::TeamCommand;
 use crate::arguments::AdminCommand;
 use crate::arguments::addresses::parse_domain;
 use crate::arguments::consent::{Answer, ConsentArguments};
@@ -231,6 +232,7 @@ pub(crate) async fn check_available(
         FeatureLevel::CUSTOMER_BORDERS,
         "this command needs `facteur cluster finalize-upgrade`",
     );
+    let members = (FeatureLevel::MEMBERS, newer.1);
     let (level, refusal) = match command {
         AdminCommand::Domain(family) => match &family.command {
             DomainCommand::Add { settings, .. } | DomainCommand::Set { settings, .. }
@@ -240,6 +242,8 @@ pub(crate) async fn check_available(
             }
             _ => domains,
         },
+        AdminCommand::Member(_) => members,
+        AdminCommand::Team(family) if matches!(family.command, TeamCommand::Convert { .. }) => members,
         AdminCommand::Team(_) | AdminCommand::Forward(_) | AdminCommand::Vacation(_) => newer,
         AdminCommand::Alias(family)
             if matches!(family.command, AliasCommand::List { domain: Some(_), .. }) =>
@@ -247,6 +251,7 @@ pub(crate) async fn check_available(
             newer
         }
         AdminCommand::Account(family) => match &family.command {
+            AccountCommand::Add { members: given, .. } if !given.is_empty() => members,
             AccountCommand::Purge { .. } => newer,
             AccountCommand::List(list) if list.removed => newer,
             AccountCommand::List(list) if list.domain.is_some() => domains,

@@ -9,13 +9,14 @@ use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
 use mailstore::outgoing::QueueFilter;
+use mailstore::plural::counted;
 use mailstore::ports::{AccountPage, AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::target::TargetList;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 
-use super::{domain, invalid, named, read_text};
+use super::{domain, invalid, named, read_text, refused};
 use crate::arguments::addresses::{parse_account, parse_domain, parse_new_address, parse_target};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::console::Console;
@@ -50,6 +51,15 @@ pub enum TeamCommand {
     Include(ChangeArguments),
     /// Remove targets
     Exclude(ChangeArguments),
+    /// Turn a team address into an account, in whose folders its targets work as members
+    ///
+    /// It keeps its ID and its aliases. Targets that are not accounts of its domain become its forward. There is no way back.
+    Convert {
+        #[command(flatten)]
+        team: TeamArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
     /// Remove a team address; mail that it has accepted is still passed on
     Remove {
         #[command(flatten)]
@@ -194,6 +204,7 @@ pub(crate) async fn run(
                 pending_note(selector, service).await
             )
         }
+        TeamCommand::Convert { team, consent } => convert(&team.team, *consent, service, console).await?,
         TeamCommand::Remove {
             team: argument,
             consent,
@@ -209,6 +220,32 @@ pub(crate) async fn run(
         }
     };
     confirm(format, console, &sentence)
+}
+
+/// Converts a team address, and says who gets its mail from now on.
+async fn convert(
+    selector: &AccountSelector,
+    consent: ConsentArguments,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<String, CliError> {
+    let name = named(selector);
+    let account = AccountSelector::Id(team(selector, service).await?.account.id);
+    consent.obtain(
+        console.prompt,
+        &format!("{name} will keep its mail, and its members will get no copies of their own. This cannot be undone."),
+        Answer::Open(&name),
+    )?;
+    service.team_convert(&account).await.map_err(refused)?;
+    let members = counted(service.member_list(&account).await?.len(), "member");
+    let forward = service.account_show(&account).await?.forwarding.forward;
+    let targets = TargetList::from(&forward.targets).targets;
+    let note = if targets.is_empty() {
+        String::new()
+    } else {
+        format!(" It forwards its mail to {}.", targets.join(", "))
+    };
+    Ok(format!("Converted {name} into an account with {members}.{note}"))
 }
 
 /// Fails unless each address is a target of the team, or belongs to the account of one.

@@ -90,6 +90,17 @@ mod commands {
     );
 }
 
+/// A node looks members up only while its tasks run.
+#[tokio::test(start_paused = true)]
+async fn members() {
+    let (node, _session) = Node::with_demo().await;
+    let cases = async {
+        tokio::task::yield_now().await;
+        check(&node, "member").await;
+    };
+    node.world.with_maintenance(Box::pin(cases)).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn accounts() {
     let node = Node::empty().await;
@@ -294,11 +305,12 @@ async fn domain_commands_name_the_missing_step_of_an_upgrade() {
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
-const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 14] = [
+const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 15] = [
     ("backup catch-up --give-up", "yes", Some("64")),
     ("account remove demo@example.org", "demo@example.org", None),
     ("account purge gone@example.org", "gone@example.org", Some("64")),
     ("team remove info@example.org", "info@example.org", None),
+    ("team convert info@example.org", "info@example.org", Some("64")),
     ("domain remove example.net", "example.net", None),
     ("mailbox delete demo@example.org Drafts", "Drafts", None),
     ("sieve put demo@example.org main -", "main", None),

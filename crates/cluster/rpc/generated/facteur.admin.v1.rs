@@ -1106,6 +1106,39 @@ pub struct Holder {
     pub removed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedAccountAddRequest {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Accounts of the same domain.
+    #[prost(string, repeated, tag = "2")]
+    pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in `AccountAddRequest`.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<Limits>,
+    #[prost(string, optional, tag = "4")]
+    pub idempotency_key: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Removals take effect first. Members that neither list names stay.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberChangeRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(string, repeated, tag = "2")]
+    pub added: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberEntry {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// `active`, `blocked`, `removed` or `unknown`.
+    #[prost(string, tag = "3")]
+    pub state: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TeamChangeRequest {
     #[prost(message, optional, tag = "1")]
     pub team: ::core::option::Option<Selector>,
@@ -1437,6 +1470,22 @@ pub mod admin {
     );
     pub const VACATION_SET: Method<super::VacationSetRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/VacationSet",
+    );
+    /// Creates an account that has members and no password.
+    pub const SHARED_ACCOUNT_ADD: Method<
+        super::SharedAccountAddRequest,
+        super::AccountAddResponse,
+    > = Method::new("/facteur.admin.v1.Admin/SharedAccountAdd");
+    pub const MEMBER_LIST: Method<
+        super::Selector,
+        crate::call::Streamed<super::MemberEntry>,
+    > = Method::new("/facteur.admin.v1.Admin/MemberList");
+    pub const MEMBER_CHANGE: Method<super::MemberChangeRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/MemberChange",
+    );
+    /// Turns a team address into an account whose members are its targets.
+    pub const TEAM_CONVERT: Method<super::Selector, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/TeamConvert",
     );
     pub const ACCOUNT_INVENTORY: Method<
         super::Selector,

@@ -1182,6 +1182,11 @@ pub mod node_admin {
         super::AccountRequest,
         super::SourceValuesResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/SourceValues");
+    /// Carries encoded facteur.admin.v1.MemberEntry messages. It requires feature level 16.
+    pub const MEMBER_ENTRIES: Method<
+        super::AccountRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/MemberEntries");
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CallEnvelope {
@@ -2610,6 +2615,9 @@ pub struct EmailProfile {
     /// The size of the largest message that the smarthost accepts, if that is known.
     #[prost(uint64, optional, tag = "5")]
     pub sendable_bytes_max: ::core::option::Option<u64>,
+    /// The addresses of the accounts that have this one as a member.
+    #[prost(string, repeated, tag = "6")]
+    pub memberships: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmailVacationState {

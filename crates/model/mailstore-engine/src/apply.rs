@@ -29,6 +29,7 @@ mod keywords;
 mod links;
 mod login;
 mod mailbox;
+mod members;
 mod messages;
 mod numbering;
 mod offload;

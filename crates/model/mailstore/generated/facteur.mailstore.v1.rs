@@ -492,7 +492,7 @@ pub struct MemberChange {
     pub admitted: ::prost::alloc::vec::Vec<Member>,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub released: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    #[prost(oneof = "member_change::Check", tags = "4, 5, 6")]
+    #[prost(oneof = "member_change::Check", tags = "4, 5, 6, 7")]
     pub check: ::core::option::Option<member_change::Check>,
 }
 /// Nested message and enum types in `MemberChange`.
@@ -505,6 +505,9 @@ pub mod member_change {
         Nothing(super::Unit),
         #[prost(uint64, tag = "6")]
         UnchangedSince(u64),
+        /// From feature level 16 on.
+        #[prost(message, tag = "7")]
+        Conversion(super::Unit),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -906,6 +909,28 @@ pub struct ForwardChange {
     pub targets: ::core::option::Option<TargetChange>,
     #[prost(bool, optional, tag = "2")]
     pub keeps_copy: ::core::option::Option<bool>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountMember {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AccountMembersRow {
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<AccountMember>,
+    /// The members that were removed last, oldest first.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub former: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AccountMembersChange {
+    #[prost(message, repeated, tag = "1")]
+    pub added: ::prost::alloc::vec::Vec<AccountMember>,
+    #[prost(message, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<AccountMember>,
 }
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1359,6 +1384,11 @@ pub enum Rejection {
     RedirectsOff = 296,
     SendingOff = 297,
     UnusableAddress = 298,
+    TooManyMembers = 320,
+    SharingOff = 321,
+    MembersCrossDomain = 322,
+    MemberWasRemoved = 323,
+    TeamHasQueuedMail = 324,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1443,6 +1473,11 @@ impl Rejection {
             Self::RedirectsOff => "REJECTION_REDIRECTS_OFF",
             Self::SendingOff => "REJECTION_SENDING_OFF",
             Self::UnusableAddress => "REJECTION_UNUSABLE_ADDRESS",
+            Self::TooManyMembers => "REJECTION_TOO_MANY_MEMBERS",
+            Self::SharingOff => "REJECTION_SHARING_OFF",
+            Self::MembersCrossDomain => "REJECTION_MEMBERS_CROSS_DOMAIN",
+            Self::MemberWasRemoved => "REJECTION_MEMBER_WAS_REMOVED",
+            Self::TeamHasQueuedMail => "REJECTION_TEAM_HAS_QUEUED_MAIL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1524,6 +1559,11 @@ impl Rejection {
             "REJECTION_REDIRECTS_OFF" => Some(Self::RedirectsOff),
             "REJECTION_SENDING_OFF" => Some(Self::SendingOff),
             "REJECTION_UNUSABLE_ADDRESS" => Some(Self::UnusableAddress),
+            "REJECTION_TOO_MANY_MEMBERS" => Some(Self::TooManyMembers),
+            "REJECTION_SHARING_OFF" => Some(Self::SharingOff),
+            "REJECTION_MEMBERS_CROSS_DOMAIN" => Some(Self::MembersCrossDomain),
+            "REJECTION_MEMBER_WAS_REMOVED" => Some(Self::MemberWasRemoved),
+            "REJECTION_TEAM_HAS_QUEUED_MAIL" => Some(Self::TeamHasQueuedMail),
             _ => None,
         }
     }
@@ -2253,6 +2293,9 @@ pub struct MailboxTree {
     /// Accounts that share mailboxes with this one.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub sharers: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Those of them that have this one as a member.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub memberships: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
@@ -2389,6 +2432,8 @@ pub struct AccountInfo {
     pub at_source: bool,
     #[prost(message, optional, tag = "284")]
     pub forwarding: ::core::option::Option<Forwarding>,
+    #[prost(message, repeated, tag = "320")]
+    pub members: ::prost::alloc::vec::Vec<AccountMember>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchProgram {
@@ -3390,7 +3435,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301, 320"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3563,6 +3608,9 @@ pub mod command {
         EditEmails(super::EditCommand),
         #[prost(message, tag = "301")]
         AccountSupport(super::SupportCommand),
+        /// From feature level 16 on.
+        #[prost(message, tag = "320")]
+        AccountMembers(super::MembersCommand),
     }
 }
 /// Sets the limits that are not kept.
@@ -4133,6 +4181,9 @@ pub struct SharingNotice {
     pub number: u64,
     #[prost(bool, tag = "3")]
     pub shares: bool,
+    /// The address of the other account, if this one is its member. From feature level 16 on.
+    #[prost(string, optional, tag = "4")]
+    pub member_of: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Another account has acknowledged a sharing notice.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4518,6 +4569,37 @@ pub struct Discard {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub blobs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MembersCommand {
+    #[prost(oneof = "members_command::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<members_command::Kind>,
+}
+/// Nested message and enum types in `MembersCommand`.
+pub mod members_command {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Change(super::AccountMembersChange),
+        #[prost(message, tag = "2")]
+        Restore(super::AccountMember),
+        #[prost(message, tag = "3")]
+        Convert(super::TeamConversion),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TeamConversion {
+    /// The targets that the team address must still have.
+    #[prost(message, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<Target>,
+    #[prost(message, repeated, tag = "2")]
+    pub members: ::prost::alloc::vec::Vec<AccountMember>,
+    #[prost(message, repeated, tag = "3")]
+    pub forward: ::prost::alloc::vec::Vec<Target>,
+    #[prost(message, optional, tag = "4")]
+    pub limits: ::core::option::Option<QuotaLimits>,
+    #[prost(message, repeated, tag = "5")]
+    pub mailboxes: ::prost::alloc::vec::Vec<NewMailbox>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FlagOperation {
@@ -4891,7 +4973,7 @@ pub struct GrantsRow {
     pub grants: ::prost::alloc::vec::Vec<Grant>,
 }
 /// The last sharing notice to an account.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharingRow {
     /// The sequence number of the notice.
     #[prost(uint64, tag = "1")]
@@ -4901,13 +4983,19 @@ pub struct SharingRow {
     /// Whether the account has acknowledged it.
     #[prost(bool, tag = "3")]
     pub noted: bool,
+    /// The address of this account, if the other one is its member.
+    #[prost(string, optional, tag = "4")]
+    pub member_of: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// An account that shares mailboxes with this one.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharerRow {
     /// The number of its last notice.
     #[prost(uint64, tag = "1")]
     pub number: u64,
+    /// Its address, if this account is its member.
+    #[prost(string, optional, tag = "2")]
+    pub member_of: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The saved search of a virtual mailbox, and its refresh state.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -367,6 +367,8 @@ pub enum InventoryKind {
     QueuedMail = 10,
     /// It runs if a script of the account or of the site includes it.
     OtherScript = 11,
+    /// Only administrators add members, so securing leaves them.
+    Member = 12,
 }
 impl InventoryKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -387,6 +389,7 @@ impl InventoryKind {
             Self::Identity => "INVENTORY_KIND_IDENTITY",
             Self::QueuedMail => "INVENTORY_KIND_QUEUED_MAIL",
             Self::OtherScript => "INVENTORY_KIND_OTHER_SCRIPT",
+            Self::Member => "INVENTORY_KIND_MEMBER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -404,6 +407,7 @@ impl InventoryKind {
             "INVENTORY_KIND_IDENTITY" => Some(Self::Identity),
             "INVENTORY_KIND_QUEUED_MAIL" => Some(Self::QueuedMail),
             "INVENTORY_KIND_OTHER_SCRIPT" => Some(Self::OtherScript),
+            "INVENTORY_KIND_MEMBER" => Some(Self::Member),
             _ => None,
         }
     }

@@ -24,6 +24,8 @@ mod imapsieve_event;
 mod import;
 mod login;
 mod mailbox;
+#[doc(hidden)]
+pub mod members;
 mod message_command;
 mod offload;
 mod outgoing;

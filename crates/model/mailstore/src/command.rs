@@ -25,6 +25,7 @@ use crate::imapsieve_event::ImapSieveCommand;
 use crate::import::{ImportCommand, Uidl};
 use crate::login::LoginChange;
 use crate::mailbox::SpecialUse;
+use crate::members::MembersCommand;
 use crate::message::NewMessage;
 use crate::name::MailboxName;
 use crate::numbering::NumberingCommand;
@@ -322,6 +323,8 @@ pub enum AccountCommand {
     Pack(PackCommand),
     /// Changes the forward, the vacation reply or the targets of a team address.
     Forwarding(ForwardingCommand),
+    /// Changes the members.
+    Members(MembersCommand),
     /// Removes events from the queue of the webhook.
     Webhook(WebhookCommand),
     /// A help desk's change.

@@ -439,6 +439,8 @@ pub struct MemberChange {
 pub enum MemberCheck {
     /// The domain's settings must allow it.
     Limits,
+    /// Likewise, and a team address that becomes an account counts as a new one. It needs feature level 16.
+    Conversion,
     /// None, as for a restore.
     Nothing,
     /// Accounts whose entry was written after this time are skipped, since an operation on them may be in progress.

@@ -301,6 +301,8 @@ pub struct ObjectChanges {
 pub struct Profile {
     /// Its login address, and then its aliases.
     pub addresses: Vec<Address>,
+    /// The addresses of the accounts that have it as a member.
+    pub memberships: Vec<Address>,
     /// Its vacation reply.
     pub vacation: VacationState,
     /// The key that authenticates the IDs of its uploads.

@@ -7,6 +7,7 @@ use crate::domain::DomainError;
 use crate::forwarding::ForwardingError;
 use crate::ids::GroupId;
 use crate::login::AppPasswordError;
+use crate::members::MembersError;
 use crate::name::NameError;
 
 /// The class of an error.
@@ -177,6 +178,9 @@ pub enum Rejection {
     /// A change of a team address, a forward or a vacation reply is refused.
     #[error(transparent)]
     Forwarding(#[from] ForwardingError),
+    /// A change that concerns the members of an account is refused.
+    #[error(transparent)]
+    Members(#[from] MembersError),
 }
 
 /// Why a call through a port failed.
@@ -412,6 +416,7 @@ impl Rejection {
             | Self::Domain(_)
             | Self::Border(_)
             | Self::Forwarding(_)
+            | Self::Members(_)
             | Self::TooManyKeywords
             | Self::TooManyMailboxes
             | Self::TooManyMessages

@@ -35,6 +35,7 @@ pub mod links;
 pub mod log_tail;
 pub mod login;
 pub mod mailbox;
+pub mod members;
 pub mod message;
 pub mod name;
 pub mod name_style;

@@ -129,6 +129,8 @@ pub const QUOTA_WARNING_HYSTERESIS_PERCENT: u8 = 5;
 pub const TEAM_TARGETS_MAX: usize = 1_000;
 /// Maximum number of targets of an account's forward.
 pub const FORWARD_TARGETS_MAX: usize = 10;
+/// Maximum number of members of an account.
+pub const MEMBERS_MAX: usize = 100;
 /// Maximum number of queued webhook events per account. Beyond it, the oldest are dropped.
 pub const WEBHOOK_EVENTS_MAX: u32 = 10_000;
 /// Maximum number of UID ranges in one event, whose JSON then has at most 12 kB of them.

@@ -43,7 +43,9 @@ pub use session::{
     SessionNotice, SessionSubscription,
 };
 pub use support::{AccountScope, NodeSupport, SourceLogins, SupportAdministration};
-pub use tenants::{AccountLists, AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
+pub use tenants::{
+    AccountLists, AccountPage, AclChange, AclEntry, NodeTenants, SharedAccountAdd, TenantAdministration,
+};
 
 use bytes::Bytes;
 

@@ -10,6 +10,7 @@ use crate::ids::{AccountId, BlobId, MailboxId, ModSeq, Uid};
 use crate::import::Uidl;
 use crate::login::{AppPassword, LoginRules};
 use crate::mailbox::Mailbox;
+use crate::members::Members;
 use crate::message::{MessageRecord, MessageState};
 use crate::name::MailboxName;
 use crate::source_key::SourceKey;
@@ -36,6 +37,8 @@ pub struct MailboxTree {
     /// Other accounts that share mailboxes with this one. Included here because listing mailboxes fetches the tree
     /// anyway.
     pub sharers: Vec<AccountId>,
+    /// Those of them that have this one as a member.
+    pub memberships: Vec<AccountId>,
 }
 
 /// The quota limits and usage of an account.
@@ -235,4 +238,6 @@ pub struct AccountInfo {
     pub is_from_source: bool,
     /// Its forward and vacation reply.
     pub forwarding: Forwarding,
+    /// Its members as they are stored. The admin API leaves them out, because it has [`member_list`](crate::ports::TenantAdministration::member_list).
+    pub members: Members,
 }

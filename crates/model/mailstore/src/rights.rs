@@ -241,22 +241,23 @@ impl GrantChange {
     }
 }
 
-/// Returns a user's effective rights: those granted to them, their domain or `anyone`, minus those denied to any of these.
+/// Returns a user's effective rights: the `derived` ones of a member, and those granted to them, their domain or `anyone`, minus
+/// those denied to any of these.
 #[must_use]
-pub fn rights_of(grants: &[Grant], user: &Visitor) -> Rights {
+pub fn rights_of(derived: Rights, grants: &[Grant], user: &Visitor) -> Rights {
     let own = grants.iter().filter(|grant| match &grant.to {
         Grantee::Anyone => true,
         Grantee::Domain(domain) => user.party.domain.as_ref() == Some(domain),
         Grantee::Account { account, .. } => *account == user.account,
     });
-    let (rights, denied) = own.fold((Rights::NONE, Rights::NONE), |(rights, denied), grant| {
+    let (rights, denied) = own.fold((derived, Rights::NONE), |(rights, denied), grant| {
         (rights.with(grant.rights), denied.with(grant.denied))
     });
     rights.without(denied)
 }
 
 /// Notifies an account whether another account shares mailboxes with it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SharingNotice {
     /// The peer: the recipient at the sharing account, and the sharing account at the recipient.
     pub account: AccountId,
@@ -264,6 +265,8 @@ pub struct SharingNotice {
     pub number: TransferNumber,
     /// Whether any mailbox is shared.
     pub shares: bool,
+    /// The address of the sharing account, if the recipient is its [member](crate::members).
+    pub member_of: Option<Address>,
 }
 
 /// A caller's rights in the mailboxes of an account.
@@ -321,7 +324,13 @@ mod tests {
             grant(Some(1), "i", "r"),
             grant(Some(2), "a", ""),
         ];
-        let of = |number| rights_of(&grants, &Visitor::unrestricted(AccountId([number; 16])));
+        let of = |number| {
+            rights_of(
+                Rights::NONE,
+                &grants,
+                &Visitor::unrestricted(AccountId([number; 16])),
+            )
+        };
         assert_eq!(of(1), rights("li"));
         assert_eq!(of(2), rights("lra"));
         assert_eq!(of(3), rights("lr"));

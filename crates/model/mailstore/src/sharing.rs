@@ -81,6 +81,12 @@ impl Party {
         }
     }
 
+    /// Returns whether a member of this account may use their membership.
+    #[must_use]
+    pub fn admits_member(&self, member: &Self) -> bool {
+        self.domain == member.domain && self.shares_with(member)
+    }
+
     /// Returns whether a user may use this account's grants.
     #[must_use]
     pub fn shares_with(&self, user: &Self) -> bool {

@@ -157,6 +157,7 @@ impl InventoryItem {
             InventoryKind::ImapsieveEvents
             | InventoryKind::QueuedMail
             | InventoryKind::OtherScript
+            | InventoryKind::Member
             | InventoryKind::Unspecified => Vec::new(),
         }
     }

@@ -211,6 +211,7 @@ mod tests {
                 entry("Trashes", SpecialUse::NONE, false),
             ],
             sharers: Vec::new(),
+            memberships: Vec::new(),
         };
         let check = |mailboxes: Vec<SearchedMailboxes>, expected: &[&str]| {
             let search = SavedSearch {

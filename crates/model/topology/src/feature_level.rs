@@ -14,6 +14,8 @@ impl FeatureLevel {
     pub const TICKET_RENEWAL: Self = Self(16);
     /// A roaming device displaces only its own logins from the history.
     pub const UNUSUAL_LOGINS: Self = Self(16);
+    /// Accounts have members, and a team address can become such an account.
+    pub const MEMBERS: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

@@ -12,7 +12,7 @@ use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::forwarding::ForwardingError;
 use mailstore::login::LoginRules;
-use mailstore::ports::{AccountAdd, AccountSelector, Administration};
+use mailstore::ports::{AccountAdd, AccountSelector, Administration, SharedAccountAdd, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
@@ -23,7 +23,9 @@ use utoipa_axum::routes;
 use crate::callers::Admin;
 use crate::credentials::check_strength;
 use crate::input::{self, AccountPath, Body, object};
+use crate::members;
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::role::Shared;
 use crate::routes::Routes;
 use crate::tickets::has_ticket;
@@ -40,6 +42,10 @@ pub(crate) struct NewAccount {
     password: Option<String>,
     /// In place of `password`: a hash in Dovecot or crypt(3) format.
     password_hash: Option<String>,
+    /// In place of a password: accounts of the same domain whose users work in this one, and may send as it. It needs a recent login.
+    #[serde(default)]
+    #[schema(max_items = 100)]
+    members: Vec<String>,
     /// Replaces all defaults of the domain and the site.
     #[serde(default, deserialize_with = "object")]
     quota: Option<Quota>,
@@ -134,6 +140,7 @@ pub(crate) fn routes() -> Routes {
 async fn create_account(
     State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
+    recency: Recency,
     headers: HeaderMap,
     Body(new): Body<NewAccount>,
 ) -> Result<impl IntoResponse, Problem> {
@@ -141,19 +148,35 @@ async fn create_account(
     if let Some(typed) = new.password.as_ref().filter(|_| has_ticket(&headers)) {
         check_strength(typed, Some(&address))?;
     }
-    let add = AccountAdd {
-        address,
-        secret: input::secret(new.password, new.password_hash)?,
-        limits: new
-            .quota
-            .map(|quota| quota.change().map(|change| change.limits))
-            .transpose()?,
-        login_rules: LoginRules::default(),
-        idempotency_key: idempotency_key(&headers)?,
-    };
+    let limits = new
+        .quota
+        .map(|quota| quota.change().map(|change| change.limits))
+        .transpose()?;
+    let idempotency_key = idempotency_key(&headers)?;
     // A repetition waits for the request that it repeats.
-    let _lock = shared.locks.lock(add.address.clone()).await;
-    let id = ports.account_add(add).await?;
+    let _lock = shared.locks.lock(address.clone()).await;
+    let id = if new.members.is_empty() {
+        let add = AccountAdd {
+            address,
+            secret: input::secret(new.password, new.password_hash)?,
+            limits,
+            login_rules: LoginRules::default(),
+            idempotency_key,
+        };
+        ports.account_add(add).await?
+    } else {
+        if new.password.is_some() || new.password_hash.is_some() {
+            return Err(Problem::invalid("give either a password or `members`"));
+        }
+        recency.require()?;
+        let add = SharedAccountAdd {
+            address,
+            members: members::addresses("members", &new.members)?,
+            limits,
+            idempotency_key,
+        };
+        ports.shared_account_add(add).await?
+    };
     let account = Account::from(ports.account_show(&AccountSelector::Id(id)).await?);
     Ok((
         StatusCode::CREATED,

@@ -16,6 +16,7 @@ mod domains;
 mod forwarding;
 mod input;
 mod locks;
+mod members;
 pub mod overview;
 mod problem;
 mod protocols;

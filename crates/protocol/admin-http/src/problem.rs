@@ -8,6 +8,7 @@ use mailstore::border::BorderError;
 use mailstore::domain::DomainError;
 use mailstore::forwarding::ForwardingError;
 use mailstore::login::AppPasswordError;
+use mailstore::members::MembersError;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -125,6 +126,7 @@ impl From<Rejection> for Problem {
             Rejection::AppPassword(AppPasswordError::Exists) => (conflict, "app_password_exists"),
             Rejection::OverQuota
             | Rejection::TooManyAliases
+            | Rejection::Members(MembersError::TooMany)
             | Rejection::AppPassword(AppPasswordError::TooMany)
             | Rejection::Domain(DomainError::TooManyAccounts | DomainError::TooMuchAssigned) => {
                 (conflict, "limit_reached")
@@ -134,16 +136,15 @@ impl From<Rejection> for Problem {
             Rejection::Border(BorderError::TemporaryPassword) => {
                 (StatusCode::FORBIDDEN, "temporary_password")
             }
-            Rejection::Border(BorderError::Crosses) | Rejection::Domain(DomainError::ForeignAliases) => {
-                (conflict, "crosses_border")
-            }
+            Rejection::Border(BorderError::Crosses)
+            | Rejection::Members(MembersError::CrossesDomain)
+            | Rejection::Domain(DomainError::ForeignAliases) => (conflict, "crosses_border"),
             Rejection::Border(BorderError::SetBySource) => (conflict, "set_by_source"),
             Rejection::Forwarding(ForwardingError::IsTeam) => (missing, "no_such_account"),
             Rejection::Forwarding(ForwardingError::NotTeam) => (missing, "no_such_team"),
             Rejection::Forwarding(ForwardingError::Circular) => (conflict, "circular"),
-            Rejection::Forwarding(ForwardingError::NoSmarthost | ForwardingError::SwitchedOff) => {
-                (conflict, "not_offered")
-            }
+            Rejection::Forwarding(ForwardingError::NoSmarthost | ForwardingError::SwitchedOff)
+            | Rejection::Members(MembersError::SharingOff) => (conflict, "not_offered"),
             Rejection::Forwarding(ForwardingError::TooManyTargets | ForwardingError::NoTargets)
             | Rejection::Secret
             | Rejection::UnusableAddress

@@ -58,6 +58,8 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("POST", "/v1/accounts/{account}/app-passwords", Need::Handler),
     ("PUT", "/v1/accounts/{account}/forward", Need::Handler),
     ("PATCH", "/v1/accounts/{account}/forward", Need::Handler),
+    ("PATCH", "/v1/accounts/{account}/members", Need::Handler),
+    ("POST", "/v1/teams/{team}/convert", Need::Handler),
     ("POST", "/v1/me/app-passwords", Need::Handler),
     ("PUT", "/v1/me/forward", Need::Handler),
     ("PATCH", "/v1/me/forward", Need::Handler),

@@ -23,9 +23,9 @@ use crate::problem::{Outage, PROBLEM_JSON, Problem};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
-    account_lists, accounts, addresses, console, credentials, domains, forwarding, overview, protocols,
-    recency, removals, self_service, sessions, support, teams, tickets, tokens, undelete, unused_input,
-    whoami,
+    account_lists, accounts, addresses, console, credentials, domains, forwarding, members, overview,
+    protocols, recency, removals, self_service, sessions, support, teams, tickets, tokens, undelete,
+    unused_input, whoami,
 };
 
 /// The routes of one module.
@@ -71,6 +71,7 @@ pub(crate) fn all() -> Routes {
         .merge(addresses::routes())
         .merge(protocols::routes())
         .merge(teams::routes())
+        .merge(members::routes())
         .merge(forwarding::routes())
         .merge(tokens::routes())
         .merge(tickets::routes())

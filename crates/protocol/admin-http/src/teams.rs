@@ -24,8 +24,9 @@ use utoipa_axum::routes;
 use crate::callers::Admin;
 use crate::input::{self, Body, DomainPath, Paging, present};
 use crate::problem::Problem;
+use crate::recency::Recency;
 use crate::routes::Routes;
-use crate::views::{Page, Time};
+use crate::views::{Account, Page, Time};
 
 /// An address that passes its mail on, and has neither a mailbox nor a login.
 #[derive(Serialize, ToSchema)]
@@ -133,6 +134,7 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(create_team))
         .routes(routes!(get_team, update_team, delete_team))
         .routes(routes!(list_teams))
+        .routes(routes!(convert_team))
 }
 
 /// Create a team address
@@ -201,6 +203,22 @@ async fn delete_team(Admin(ports): Admin, Path(path): Path<TeamPath>) -> Result<
         .await
         .map_err(problem)?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Turn a team address into an account with members
+///
+/// It keeps its id and its aliases. Targets that cannot be members become its forward. This needs a recent login, and cannot be undone.
+#[utoipa::path(post, path = "/v1/teams/{team}/convert", tag = "teams", params(TeamPath),
+    responses((status = 200, description = "The account.", body = Account)))]
+async fn convert_team(
+    Admin(ports): Admin,
+    recency: Recency,
+    Path(path): Path<TeamPath>,
+) -> Result<Json<Account>, Problem> {
+    recency.require()?;
+    let team = input::account(&path.team)?;
+    ports.team_convert(&team).await.map_err(problem)?;
+    Ok(Json(ports.account_show(&team).await?.into()))
 }
 
 /// List the team addresses of a domain by id

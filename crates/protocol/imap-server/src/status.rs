@@ -88,10 +88,12 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
             "The value is too long",
         ),
         Rejection::TooManyAnnotations => (ResponseCode::MetadataTooMany, "No room for more annotations"),
-        Rejection::NotPermitted | Rejection::Border(_) | Rejection::Forwarding(_) => (
-            ResponseCode::NoPerm,
-            "The owner of the mailbox does not permit this",
-        ),
+        Rejection::NotPermitted | Rejection::Border(_) | Rejection::Forwarding(_) | Rejection::Members(_) => {
+            (
+                ResponseCode::NoPerm,
+                "The owner of the mailbox does not permit this",
+            )
+        }
         Rejection::TooManyGrants => (ResponseCode::Limit, "Too many users have rights in this mailbox"),
         Rejection::VirtualMailbox => (ResponseCode::Cannot, "Not possible with a mailbox of this kind"),
         Rejection::MailboxHasMessages => (

@@ -103,10 +103,10 @@ fn as_ordered_object<S: Serializer>(members: &[(String, Value)], serializer: S) 
     serializer.collect_map(members.iter().map(|(name, value)| (name, value)))
 }
 
-/// They have only mail, and only below the mailboxes that are shared.
+/// They have only mail. Except for a member, that is only below the mailboxes that are shared.
 async fn shared_accounts(user: &User, mut mail: Value) -> Result<Map<String, Value>, Problem> {
-    mail["mayCreateTopLevelMailbox"] = false.into();
     let accounts = Box::pin(user.owners()).await?.found.into_iter().map(|owner| {
+        mail["mayCreateTopLevelMailbox"] = owner.has_member.into();
         let account = json!({
             "name": owner.name(), "isPersonal": false, "isReadOnly": owner.is_read_only, "accountCapabilities": { CORE: {}, MAIL: mail },
         });

@@ -39,6 +39,8 @@ pub(crate) struct Owner {
     pub(crate) address: Option<Address>,
     pub(crate) is_public: bool,
     pub(crate) is_read_only: bool,
+    /// Whether the user is its member, and so may create mailboxes at its top level.
+    pub(crate) has_member: bool,
 }
 
 impl Owner {
@@ -48,6 +50,7 @@ impl Owner {
             address,
             is_public: false,
             is_read_only: false,
+            has_member: false,
         }
     }
 
@@ -154,7 +157,8 @@ impl User {
         }))
     }
 
-    /// Returns the public account, the owners to whom the user subscribes, and then those who have granted by name.
+    /// Returns the public account, the accounts that have the user as a member, the owners to whom the user subscribes, and then those
+    /// who have granted by name.
     pub(crate) async fn owners(&self) -> Result<Owners, MethodError> {
         if !self.has_shared_accounts() {
             return Ok(Owners::default());
@@ -173,16 +177,23 @@ impl User {
         let is_partial = named.iter().any(Result::is_err);
         let granting = tree.sharers.iter().map(|account| Owner::unasked(*account, None));
         let mut seen = BTreeSet::from([self.account()]);
-        let candidates = named
+        let mut candidates: Vec<_> = named
             .into_iter()
             .filter_map(|owner| owner.ok().flatten())
             .chain(granting)
-            .filter(|owner| seen.insert(owner.account));
-        let candidates: Vec<_> = candidates
-            .take(OWNERS_MAX + usize::from(public.is_some()))
+            .filter(|owner| seen.insert(owner.account))
             .collect();
+        let memberships: BTreeSet<_> = tree.memberships.iter().copied().collect();
+        candidates.sort_by_key(|owner| {
+            let is_public = public.is_some() && owner.address.as_ref() == public;
+            (!is_public, !memberships.contains(&owner.account))
+        });
+        candidates.truncate(OWNERS_MAX + usize::from(public.is_some()));
         let asked = join_all(candidates.into_iter().map(|owner| self.confirm(owner))).await;
-        let found: Vec<_> = asked.into_iter().flatten().collect();
+        let mut found: Vec<_> = asked.into_iter().flatten().collect();
+        for owner in &mut found {
+            owner.has_member = memberships.contains(&owner.account);
+        }
         self.session.share.owners.lock().clone_from(&found);
         Ok(Owners { found, is_partial })
     }

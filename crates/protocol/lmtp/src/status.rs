@@ -152,6 +152,7 @@ impl Status {
             | Rejection::ImpliedMessageLimit
             | Rejection::Border(_)
             | Rejection::Forwarding(_)
+            | Rejection::Members(_)
             | Rejection::Domain(_)
             | Rejection::SlotMoving
             | Rejection::WrongGroup

@@ -5,12 +5,13 @@
 //! may not see is reported as nonexistent.
 //!
 //! This module checks sessions. Its children check the standing of their accounts, rights in mailboxes, sharing borders,
-//! commands, transfers and content permits.
+//! members, commands, transfers and content permits.
 
 mod border;
 mod command;
 mod lookup;
 mod mailbox;
+mod members;
 mod message;
 mod read_permit;
 mod standing;

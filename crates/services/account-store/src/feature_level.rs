@@ -7,7 +7,7 @@ use mailstore::account::{NewAccount, QuotaUsage};
 use mailstore::backend::BackendChange;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, AddressCommand, Command, MailboxCommand, MessageCommand};
-use mailstore::domain::{DomainCommand, DomainField};
+use mailstore::domain::{DomainCommand, DomainField, MemberCheck};
 use mailstore::flags::FlagOperation;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::imapsieve_event::ImapSieveCommand;
@@ -144,6 +144,9 @@ fn level_for_domains(command: &DomainCommand) -> FeatureLevel {
         {
             FeatureLevel::UNHOSTED_DOMAINS
         }
+        DomainCommand::ChangeMembers(change) if change.check == MemberCheck::Conversion => {
+            FeatureLevel::MEMBERS
+        }
         DomainCommand::ChangeMembers(change)
             if change.admitted.iter().any(|member| member.name.is_some()) =>
         {
@@ -162,6 +165,7 @@ fn level_for_domains(command: &DomainCommand) -> FeatureLevel {
 fn level_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
         AccountCommand::Support(command) => level_for_support(command),
+        AccountCommand::Members(_) => FeatureLevel::MEMBERS,
         AccountCommand::Forwarding(command) => level_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::PACK_REWRITES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. }) => {
@@ -301,6 +305,7 @@ fn level_for_transfers(command: &TransferCommand) -> FeatureLevel {
         // A transfer has a sender if a user caused it, and none if an administrator did.
         TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
+        TransferCommand::RecordSharing(notice) if notice.member_of.is_some() => FeatureLevel::MEMBERS,
         TransferCommand::RecordSharing(_)
         | TransferCommand::SharingAcknowledged { .. }
         | TransferCommand::RemoveGrantee(_) => FeatureLevel::SHARING,
@@ -608,6 +613,31 @@ mod tests {
             ],
             FeatureLevel::SCRIPTS,
         );
+    }
+
+    #[test]
+    fn members_wait_for_their_level() {
+        let account = AccountId([1; 16]);
+        let address = mailstore::address::Address::parse("support@example.org").expect("an address");
+        let restore = mailstore::members::MembersCommand::Restore(account, address.clone());
+        let notice = mailstore::rights::SharingNotice {
+            account,
+            number: mailstore::transfer::TransferNumber(1),
+            shares: true,
+            member_of: Some(address.clone()),
+        };
+        let admission = mailstore::domain::MemberChange {
+            name: mailstore::domain::DomainName::of(&address).expect("a domain"),
+            admitted: Vec::new(),
+            released: Vec::new(),
+            check: MemberCheck::Conversion,
+        };
+        let commands = [
+            Command::Account(AccountCommand::Members(restore)),
+            Command::Transfer(TransferCommand::RecordSharing(notice)),
+            Command::Domain(DomainCommand::ChangeMembers(admission)),
+        ];
+        check_wait(&commands, FeatureLevel::MEMBERS);
     }
 
     #[test]

@@ -435,6 +435,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::Border(_)
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
+        | AccountCommand::Members(_)
         | AccountCommand::UpdateIndex(_)
         | AccountCommand::Support(_)
         | AccountCommand::Webhook(_)

@@ -19,6 +19,7 @@ use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::ModSeq;
 use mailstore::links::Link;
 use mailstore::login::LoginRules;
+use mailstore::members::{Members, MembersCommand};
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, Reply, StoreError};
@@ -226,7 +227,7 @@ impl AccountRouter {
         prepare_creation: AccountCreation,
         new: NewAccount,
         login_rules: LoginRules,
-        first: Option<AccountCommand>,
+        first: Vec<AccountCommand>,
     ) -> Result<AccountId, StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
         let address = new.address.clone();
@@ -253,13 +254,13 @@ impl AccountRouter {
         prepare_creation: AccountCreation,
         new: NewAccount,
         login_rules: LoginRules,
-        mut first: Option<AccountCommand>,
+        mut first: Vec<AccountCommand>,
     ) -> Result<(), StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
         let address = new.address.clone();
         let credentials = new.credentials.clone();
         let limits = new.limits;
-        let check = match first {
+        let check = match first.first() {
             // Lost mail comes back whatever the domain allows today.
             Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
             // The alias exists already, and its mail must not be refused.
@@ -268,7 +269,7 @@ impl AccountRouter {
             })) => MemberCheck::Nothing,
             _ => MemberCheck::Limits,
         };
-        let team = first.take_if(|first| matches!(first, AccountCommand::Forwarding(_)));
+        let team = first.pop_if(|first| matches!(first, AccountCommand::Forwarding(_)));
         let member = Member::new(account, &address, limits.storage_bytes, team.is_some());
         let admitted = self.admit(&address, member, check).await;
         if let (Err(StoreError::Rejected(_)), AccountCreation::New(_)) = (&admitted, &prepare_creation) {
@@ -293,11 +294,25 @@ impl AccountRouter {
                 .await?;
             let info = self.stored_account(&AccountSelector::Id(account)).await?;
             known_rules = info.login_rules;
+            // The account may be for somebody else now, such as a user of an identity source.
+            if !info.members.is_empty() {
+                let change = MembersCommand::Change {
+                    added: Members::new(),
+                    removed: info.members,
+                };
+                self.propose_account(account, AccountCommand::Members(change))
+                    .await?;
+            }
         }
         if login_rules != known_rules {
             self.set_login_rules(account, login_rules).await?;
         }
-        if let Some(command) = first {
+        for command in first {
+            if matches!(command, AccountCommand::Members(_)) {
+                // The domain's sharing policy decides whether it may have members.
+                self.adopt_policy(&address, account, DomainPolicy::default())
+                    .await?;
+            }
             self.propose_account(account, command).await?;
         }
         self.adopt_policy(&address, account, DomainPolicy::default())

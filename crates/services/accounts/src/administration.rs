@@ -1,13 +1,12 @@
 //! The administration port. A change that spans an account and its address is a sequence of idempotent steps, each sent
 //! to the leader of its group.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt};
-use mailstore::account::{AccountState, NewAccount, QuotaChange};
+use mailstore::account::{AccountState, QuotaChange};
 use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
 use mailstore::border::{AccountMarks, Agent, BorderCommand, BorderError};
@@ -33,7 +32,8 @@ use mailstore::{AccountId, GroupId, Rejection, Reply, StoreError};
 use zeroize::Zeroizing;
 
 use crate::AccountRouter;
-use crate::addresses::{AccountCreation, addresses_of, check_new_address, key_mark, passthrough_command};
+use crate::addresses::{addresses_of, check_new_address};
+use crate::creation::{Access, Creation};
 
 impl AccountRouter {
     /// Returns an account without looking up its targets.
@@ -50,61 +50,14 @@ impl AccountRouter {
 #[async_trait]
 impl Administration for AccountRouter {
     async fn account_add(&self, add: AccountAdd) -> Result<AccountId, StoreError> {
-        let AccountAdd {
-            address,
-            secret,
-            limits,
-            login_rules,
-            idempotency_key,
-        } = add;
-        self.check_not_reserved(&address).await?;
-        let key = idempotency_key.as_deref();
-        let addition = match key {
-            None => self.prepare_creation(&address).await?,
-            Some(key) => match self.prepare_keyed_creation(&address, key).await? {
-                ControlFlow::Break(existing) => return Ok(existing),
-                ControlFlow::Continue(addition) => addition,
-            },
+        let creation = Creation {
+            address: add.address,
+            access: Access::Password(add.secret),
+            limits: add.limits,
+            login_rules: add.login_rules,
+            idempotency_key: add.idempotency_key,
         };
-        // Only now, so that an existing account is reported as such.
-        self.check_new_login(&address)?;
-        let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
-        let credentials = self.derive(account, SecretOwner::NewAccount, &secret).await?;
-        self.claim_domain(&address).await?;
-        let limits = match limits {
-            Some(limits) => limits,
-            None => self.default_limits(&address).await?,
-        };
-        // A user who was served by a default backend before the account existed stays there until cutover.
-        let backend = self
-            .backends()
-            .default_backends
-            .of(&address)
-            .map(passthrough_command);
-        let new = NewAccount {
-            address,
-            credentials,
-            limits,
-            mailboxes: self.account_defaults().mailboxes.clone(),
-        };
-        // A repetition of a request continues its creation.
-        let is_repeated =
-            |earlier: AccountId| key.is_some_and(|key| earlier.0.starts_with(&key_mark(&new.address, key)));
-        let accounts = match addition {
-            _ if !self.keeps_borders(&new.address).await? => None,
-            AccountCreation::New(account) => Some((account, None)),
-            AccountCreation::Resumed(earlier) if is_repeated(earlier) => None,
-            AccountCreation::Resumed(earlier) => {
-                Some((self.new_account_id(&new.address, key), Some(earlier)))
-            }
-        };
-        match accounts {
-            Some((account, displaced)) => {
-                self.create_exclusively(account, displaced, new, login_rules, backend)
-                    .await
-            }
-            None => self.complete_creation(addition, new, login_rules, backend).await,
-        }
+        Box::pin(self.add_account(creation)).await
     }
 
     async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {

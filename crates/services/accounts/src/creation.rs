@@ -3,18 +3,106 @@
 //! A reserved address does not show whether its creation is running or was interrupted. A new creation therefore takes the
 //! reservation over for an account of its own. The address record decides: only the holder of the reservation can activate it.
 
-use mailstore::account::NewAccount;
+use std::ops::ControlFlow;
+
+use mailstore::account::{Credentials, NewAccount, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, AddressCommand};
 use mailstore::domain::DomainName;
 use mailstore::login::LoginRules;
+use mailstore::members::{Members, MembersCommand};
+use mailstore::ports::{SecretChange, SecretOwner};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::AccountRouter;
-use crate::addresses::AccountCreation;
+use crate::addresses::{AccountCreation, key_mark, passthrough_command};
+
+/// An account that an administrator adds.
+pub(crate) struct Creation {
+    pub(crate) address: Address,
+    pub(crate) access: Access,
+    pub(crate) limits: Option<QuotaLimits>,
+    pub(crate) login_rules: LoginRules,
+    pub(crate) idempotency_key: Option<String>,
+}
+
+/// How the users of a new account reach its mail.
+pub(crate) enum Access {
+    Password(SecretChange),
+    Members(Vec<Address>),
+}
 
 impl AccountRouter {
+    pub(crate) async fn add_account(&self, creation: Creation) -> Result<AccountId, StoreError> {
+        let Creation {
+            address,
+            access,
+            limits,
+            login_rules,
+            idempotency_key,
+        } = creation;
+        self.check_not_reserved(&address).await?;
+        let key = idempotency_key.as_deref();
+        let addition = match key {
+            None => self.prepare_creation(&address).await?,
+            Some(key) => match self.prepare_keyed_creation(&address, key).await? {
+                ControlFlow::Break(existing) => return Ok(existing),
+                ControlFlow::Continue(addition) => addition,
+            },
+        };
+        // Only now, so that an existing account is reported as such.
+        self.check_new_login(&address)?;
+        let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
+        let mut first = Vec::new();
+        let credentials = match access {
+            Access::Password(secret) => self.derive(account, SecretOwner::NewAccount, &secret).await?,
+            Access::Members(addresses) => {
+                first.push(AccountCommand::Members(MembersCommand::Change {
+                    added: self.bind_members(&address, &addresses).await?,
+                    removed: Members::new(),
+                }));
+                Credentials::default()
+            }
+        };
+        self.claim_domain(&address).await?;
+        let limits = match limits {
+            Some(limits) => limits,
+            None => self.default_limits(&address).await?,
+        };
+        // A user who was served by a default backend before the account existed stays there until cutover.
+        let backend = self
+            .backends()
+            .default_backends
+            .of(&address)
+            .map(passthrough_command);
+        first.extend(backend);
+        let new = NewAccount {
+            address,
+            credentials,
+            limits,
+            mailboxes: self.account_defaults().mailboxes.clone(),
+        };
+        // A repetition of a request continues its creation.
+        let is_repeated =
+            |earlier: AccountId| key.is_some_and(|key| earlier.0.starts_with(&key_mark(&new.address, key)));
+        let accounts = match addition {
+            _ if !self.keeps_borders(&new.address).await? => None,
+            AccountCreation::New(account) => Some((account, None)),
+            AccountCreation::Resumed(earlier) if is_repeated(earlier) => None,
+            AccountCreation::Resumed(earlier) => {
+                Some((self.new_account_id(&new.address, key), Some(earlier)))
+            }
+        };
+        match accounts {
+            Some((account, displaced)) => {
+                self.create_exclusively(account, displaced, new, login_rules, first)
+                    .await
+            }
+            None => self.complete_creation(addition, new, login_rules, first).await,
+        }
+    }
+
     /// Creates `account` in place of the unfinished creation `displaced`, if any. `first` is applied before it becomes reachable.
     pub(crate) async fn create_exclusively(
         &self,
@@ -22,7 +110,7 @@ impl AccountRouter {
         displaced: Option<AccountId>,
         new: NewAccount,
         login_rules: LoginRules,
-        first: Option<AccountCommand>,
+        first: Vec<AccountCommand>,
     ) -> Result<AccountId, StoreError> {
         let address = new.address.clone();
         let created = async {

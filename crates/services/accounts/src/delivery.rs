@@ -101,6 +101,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::ImpliedMessageLimit
         | Rejection::Border(_)
         | Rejection::Forwarding(_)
+        | Rejection::Members(_)
         | Rejection::Domain(_)
         | Rejection::SlotMoving
         | Rejection::WrongGroup

@@ -52,6 +52,10 @@ impl ForwardingAdministration for AccountRouter {
             .map(drop)
     }
 
+    async fn team_convert(&self, team: &AccountSelector) -> Result<(), StoreError> {
+        Box::pin(self.convert_team(&self.team(team).await?)).await
+    }
+
     async fn domain_teams(
         &self,
         name: &DomainName,

@@ -24,6 +24,7 @@ mod import;
 mod kicks;
 mod logins;
 mod lost_records;
+mod members;
 mod migration;
 mod mta_directory;
 mod provisioning;

@@ -32,7 +32,7 @@ impl AccountRouter {
                         addition,
                         new,
                         LoginRules::default(),
-                        Some(passthrough_command(server)),
+                        vec![passthrough_command(server)],
                     );
                     return made.await.map(drop);
                 }

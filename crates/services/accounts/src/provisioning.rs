@@ -93,7 +93,12 @@ impl AccountRouter {
             .of(&user.address)
             .map(passthrough_command);
         let account = self
-            .complete_creation(addition, new, LoginRules::default(), backend)
+            .complete_creation(
+                addition,
+                new,
+                LoginRules::default(),
+                backend.into_iter().collect(),
+            )
             .await?;
         for alias in &user.aliases {
             let added = self.add_alias(&AccountSelector::Id(account), alias.clone()).await;

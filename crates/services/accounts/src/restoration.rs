@@ -45,7 +45,7 @@ impl AccountRouter {
             is_complete: false,
             partial_at: None,
         });
-        self.complete_creation(addition, new, login_rules, Some(begun))
+        self.complete_creation(addition, new, login_rules, vec![begun])
             .await
     }
 

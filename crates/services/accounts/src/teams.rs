@@ -55,7 +55,7 @@ impl AccountRouter {
             displaced,
             NewAccount::bare(address),
             LoginRules::default(),
-            Some(team),
+            vec![team],
         )
         .await
     }

@@ -11,13 +11,19 @@ use mailstore::domain::{
     Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Hosting,
 };
 use mailstore::links::{HeldAddress, Link, LinkKind};
-use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
+use mailstore::login::LoginRules;
+use mailstore::members::MemberEntry;
+use mailstore::ports::{
+    AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, SharedAccountAdd, TenantAdministration,
+};
 use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{AccountId, Rejection, StoreError};
 use router::Listing;
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
+use crate::creation::{Access, Creation};
 use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
 
 const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
@@ -175,6 +181,36 @@ impl TenantAdministration for AccountRouter {
             (None, _) => return Err(Rejection::NoSuchAddress.into()),
         };
         self.replace_rights(account, to, change).await
+    }
+
+    async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
+        self.check_finalized(FeatureLevel::MEMBERS)?;
+        if add.members.is_empty() {
+            return Err(StoreError::limit(
+                "an account without a password needs at least one member",
+            ));
+        }
+        let creation = Creation {
+            address: add.address,
+            access: Access::Members(add.members),
+            limits: add.limits,
+            login_rules: LoginRules::default(),
+            idempotency_key: add.idempotency_key,
+        };
+        Box::pin(self.add_account(creation)).await
+    }
+
+    async fn member_list(&self, account: &AccountSelector) -> Result<Vec<MemberEntry>, StoreError> {
+        self.member_entries(self.select(account).await?).await
+    }
+
+    async fn member_change(
+        &self,
+        account: &AccountSelector,
+        added: Vec<Address>,
+        removed: Vec<Address>,
+    ) -> Result<(), StoreError> {
+        Box::pin(self.change_account_members(account, &added, &removed)).await
     }
 }
 

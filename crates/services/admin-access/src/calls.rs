@@ -8,7 +8,8 @@ use mailstore::support::MailSelection;
 
 use crate::details::{
     describe_change, describe_domain, describe_forward, describe_forward_change, describe_grant,
-    describe_limits, describe_rules, describe_selection, describe_switch, describe_targets,
+    describe_limits, describe_members, describe_rules, describe_selection, describe_shared_account,
+    describe_switch, describe_targets,
 };
 use crate::guard::{Guard, Progress, name_of};
 use crate::policy::Call;
@@ -101,6 +102,10 @@ mailstore::tenant_calls!(guarded {
     address_show(address) = quiet(View, New(address)), then hide_foreign_holder;
     acl_list(account) = quiet(Site, Account(account));
     acl_set(account, change) = logged(Site, Account(account)).with(describe_grant(&change));
+    shared_account_add(add) = logged(Provision, New(&add.address)).with(describe_shared_account(&add));
+    member_list(account) = quiet(View, Account(account));
+    // A member reads all past mail, so neither a help desk nor the owner, whose password may be stolen, can add one.
+    member_change(account, added, removed) = logged(Provision, Account(account)).with(describe_members(&added, &removed));
 });
 
 mailstore::account_list_calls!(guarded {
@@ -117,6 +122,7 @@ mailstore::forwarding_calls!(guarded {
     team_add(address, targets) = logged(Provision, New(&address)).with(describe_targets(&targets));
     team_change(team, change) = logged(Provision, Account(team)).with(describe_change(&change));
     team_remove(team) = logged(Provision, Account(team));
+    team_convert(team) = logged(Provision, Account(team));
     domain_teams(name, page) = quiet(View, Target::Domain(name));
     // A help desk may end a forward, but with a new one it could read mail.
     forward_set(account, forward) = logged(if forward.targets.is_empty() { Support } else { Provision }, Account(account))

@@ -5,9 +5,9 @@ use std::fmt::Display;
 use mailstore::account::QuotaChange;
 use mailstore::address::Address;
 use mailstore::domain::{DomainField, DomainSettings};
-use mailstore::forwarding::{Forward, TargetChange, Targets};
+use mailstore::forwarding::{Forward, TargetChange};
 use mailstore::login::{ProtocolSwitch, RulesChange};
-use mailstore::ports::AclChange;
+use mailstore::ports::{AclChange, SharedAccountAdd};
 use mailstore::support::MailSelection;
 
 pub(crate) fn describe_limits(change: QuotaChange) -> String {
@@ -65,10 +65,30 @@ pub(crate) fn describe_switch(switch: ProtocolSwitch) -> String {
     format!("on [{on}], off [{off}]")
 }
 
-pub(crate) fn describe_targets(targets: &Targets) -> String {
+pub(crate) fn describe_members(added: &[Address], removed: &[Address]) -> String {
+    format!(
+        "remove {}, add {}",
+        describe_targets(removed),
+        describe_targets(added)
+    )
+}
+
+pub(crate) fn describe_shared_account(add: &SharedAccountAdd) -> String {
+    let members = format!("members {}", describe_targets(&add.members));
+    match add.limits {
+        Some(limits) => format!("{members}, {}", describe_limits(limits.into())),
+        None => members,
+    }
+}
+
+pub(crate) fn describe_targets<'a>(targets: impl IntoIterator<Item = &'a Address>) -> String {
     format!(
         "[{}]",
-        targets.iter().map(Address::as_str).collect::<Vec<_>>().join(", ")
+        targets
+            .into_iter()
+            .map(Address::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
     )
 }
 

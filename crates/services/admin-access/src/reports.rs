@@ -34,7 +34,7 @@ pub struct Inventory {
 #[derive(Serialize, ToSchema)]
 pub struct InventoryItem {
     /// `app_password`, `forward`, `vacation`, `active_script`, `imapsieve_script`, `imapsieve_events`, `grant`, `urlauth_key`, `identity`,
-    /// `queued_mail` or `other_script`.
+    /// `queued_mail`, `other_script` or `member`.
     pub kind: String,
     /// The name of the app password, script or identity, or the subject of the vacation reply.
     pub name: Option<String>,

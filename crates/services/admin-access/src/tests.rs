@@ -39,12 +39,12 @@ const STAFF: &str = "staff.example";
 
 /// The calls of each role, in addition to those of the role before it.
 const READ_ONLY: &str = "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts \
-    domain_removed_accounts domain_aliases domain_teams address_show account_page domain_summary reachable_domains";
+    domain_removed_accounts domain_aliases domain_teams address_show account_page domain_summary reachable_domains member_list";
 const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set \
     account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
                             account_set_limits account_switch_protocols alias_add alias_remove app_password_add domain_set \
-    team_add team_change team_remove forward_set forward_change";
+    team_add team_change team_remove team_convert forward_set forward_change shared_account_add member_change";
 
 pub(crate) struct Storage;
 

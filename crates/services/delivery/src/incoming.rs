@@ -298,6 +298,7 @@ mod tests {
         MailboxTree {
             entries: entries.collect(),
             sharers: Vec::new(),
+            memberships: Vec::new(),
         }
     }
 

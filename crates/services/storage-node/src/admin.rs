@@ -10,10 +10,12 @@ use futures::{StreamExt, TryStreamExt};
 use mailstore::account::Credentials;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::forwarding::{Forward, ForwardingCommand};
 use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
+use mailstore::members::MembersCommand;
 use mailstore::outgoing::OutgoingCommand;
 use mailstore::ports::NodeSupport;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
@@ -264,6 +266,11 @@ impl Node {
         if let Command::Account(AccountCommand::Forwarding(change)) = &command {
             self.delivery.inbound.check_forwarding(change).await?;
         }
+        if let (Subject::Account(account), Command::Account(AccountCommand::Members(change))) =
+            (&subject, &command)
+        {
+            Box::pin(self.check_members(*account, change)).await?;
+        }
         if let (Subject::Account(account), Command::Outgoing(OutgoingCommand::Retry(number))) =
             (&subject, &command)
         {
@@ -312,6 +319,23 @@ impl Node {
             self.store.sessions().follow_standing(account, &standing);
         }
         Ok(reply)
+    }
+
+    /// Checks a change of members against the settings of the site.
+    async fn check_members(&self, account: AccountId, command: &MembersCommand) -> Result<(), StoreError> {
+        match command {
+            MembersCommand::Change { added, .. } if added.is_empty() => Ok(()),
+            MembersCommand::Restore(..) => Ok(()),
+            MembersCommand::Change { .. } => self.store.check_admits_members(account).await,
+            MembersCommand::Convert(conversion) => {
+                self.store.check_admits_members(account).await?;
+                let forward = ForwardingCommand::SetForward(Forward {
+                    targets: conversion.forward.clone(),
+                    keeps_copy: true,
+                });
+                self.delivery.inbound.check_forwarding(&forward).await
+            }
+        }
     }
 }
 
@@ -378,6 +402,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::DropShares(_)
             | AccountCommand::Border(_)
             | AccountCommand::Support(_)
+            | AccountCommand::Members(_)
             | AccountCommand::Forwarding(_),
         )
         | Command::Address(_)

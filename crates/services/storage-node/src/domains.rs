@@ -11,6 +11,7 @@ use mailstore::border::SourceValues;
 use mailstore::command::Subject;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::links::{Link, LinkKey, LinkKind};
+use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
@@ -113,6 +114,11 @@ impl NodeTenants for Node {
 
     async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
         self.store.acl_entries(account).await
+    }
+
+    async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError> {
+        let info = NodeAdmin::account(self, account).await?;
+        Ok(self.store.member_entries(&info).await)
     }
 
     async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError> {

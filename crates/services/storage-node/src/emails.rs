@@ -165,14 +165,19 @@ impl Emails for Node {
         self.store.authorise(caller, Right::Read).await?;
         let upload_key = Box::pin(self.emails.upload_key(caller.owner)).await?;
         let owner = caller.owner;
-        let (info, vacation) = self
+        let (info, vacation, memberships) = self
             .store
             .read_account(owner, move |rows| {
-                Ok((tables::account_info(rows)?, read::vacation_state(rows, owner)?))
+                Ok((
+                    tables::account_info(rows)?,
+                    read::vacation_state(rows, owner)?,
+                    read::memberships(rows)?,
+                ))
             })
             .await?;
         Ok(Profile {
             addresses: [info.account.address].into_iter().chain(info.aliases).collect(),
+            memberships: memberships.into_values().collect(),
             vacation,
             upload_key: Bytes::copy_from_slice(&upload_key),
             sendable_bytes_max: self.delivery.outbox.message_bytes_max(),

@@ -9,6 +9,7 @@ use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendServer;
 use mailstore::border::AccountMarks;
 use mailstore::domain::DomainName;
+use mailstore::members::MemberState;
 use mailstore::ports::{
     Acceptance, BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
 };
@@ -73,7 +74,18 @@ impl NodeDelivery for Node {
                 let logins: BTreeSet<_> = logins.filter(|login| DomainName::of(login) == domain).collect();
                 Ok(logins.into_iter().collect())
             }
-            AccountState::Active | AccountState::Suspended => Ok(vec![info.account.address]),
+            // Its own login is refused when it tries to send.
+            AccountState::Suspended => Ok(vec![info.account.address]),
+            AccountState::Active => {
+                if !info.members.is_empty() {
+                    // While the node starts or stops it can look nobody up, and the MTA must ask again instead of refusing them all.
+                    self.store.router()?;
+                }
+                let members = self.store.member_entries(&info).await.into_iter();
+                let active = members.filter(|member| member.state == MemberState::Active);
+                let logins = active.flat_map(|member| Address::candidates(member.address.as_str()));
+                Ok([info.account.address].into_iter().chain(logins).collect())
+            }
         }
     }
 

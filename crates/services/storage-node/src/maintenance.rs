@@ -158,6 +158,7 @@ impl Node {
                 account: sharer,
                 number: TransferNumber(u64::MAX),
                 shares: false,
+                member_of: None,
             };
             let record = Command::Transfer(TransferCommand::RecordSharing(forgotten));
             self.store

@@ -239,7 +239,8 @@ impl Membership {
     async fn renumber_if_shared(&self, account: AccountId) -> Result<(), StoreError> {
         let store = &self.node.store;
         let is_due = store.read_account(account, |rows| {
-            Ok(read::needs_renumbering(rows)? && !read::all_grants(rows)?.is_empty())
+            Ok(read::needs_renumbering(rows)?
+                && !(read::all_grants(rows)?.is_empty() && read::members(rows)?.is_empty()))
         });
         if is_due.await? {
             let renumber = Change::Account(AccountCommand::Numbering(NumberingCommand::Renumber));

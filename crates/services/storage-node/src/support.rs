@@ -84,7 +84,9 @@ impl NodeSupport for Node {
                 ..inventory
             })
         });
-        self.with_targets(account, stored.await?).await
+        let mut inventory = self.with_targets(account, stored.await?).await?;
+        inventory.items.extend(self.member_items(account).await?);
+        Ok(inventory)
     }
 
     async fn history(&self, account: AccountId, query: &HistoryQuery) -> Result<History, StoreError> {

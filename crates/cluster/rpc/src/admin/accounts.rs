@@ -7,6 +7,7 @@ use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
 use mailstore::forwarding::Forwarding;
 use mailstore::login::AppPasswordName;
+use mailstore::members::Members;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
@@ -209,6 +210,7 @@ impl Wire<proto::Account> for AccountInfo {
             is_suspended_by_domain: wire.suspended_by_domain,
             last_login: Wire::from_wire(wire.last_login)?,
             is_from_source: wire.from_source,
+            members: Members::new(),
             forwarding: Forwarding {
                 forward: OrDefault::decode(wire.forward, "forward")?,
                 vacation: Wire::from_wire(wire.vacation)?,

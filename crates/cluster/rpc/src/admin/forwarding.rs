@@ -15,6 +15,7 @@ mailstore::forwarding_calls!(admin_service {
     team_add(address, targets) = admin::TEAM_ADD(TeamAddRequest { address as NewAddress, targets });
     team_change(team, change) = admin::TEAM_CHANGE(TeamChangeRequest { team, change as Required });
     team_remove(team) = admin::TEAM_REMOVE(team);
+    team_convert(team) = admin::TEAM_CONVERT(team);
     domain_teams(name, page) as Items = admin::DOMAIN_TEAMS((name, page));
     forward_set(account, forward) = admin::FORWARD_SET(ForwardSetRequest { account, forward as Required });
     forward_change(account, change, keeps_copy)

@@ -3,7 +3,9 @@
 use mailstore::DecodeError;
 use mailstore::domain::Hosting;
 use mailstore::links::Holder;
+use mailstore::members::MemberState;
 
+use super::accounts::NewAddress;
 use crate::call::{Collected, Items, admin_service};
 use crate::generated::admin as proto;
 use crate::wire::{Format, OrDefault, Wire, messages, wrappers};
@@ -22,6 +24,9 @@ mailstore::tenant_calls!(admin_service {
     address_show(address) = admin::ADDRESS_SHOW(AddressOwnerRequest { address });
     acl_list(account) as Collected = admin::ACL_LIST(account);
     acl_set(account, change) = admin::ACL_SET((account, change));
+    shared_account_add(add) = admin::SHARED_ACCOUNT_ADD(add);
+    member_list(account) as Collected = admin::MEMBER_LIST(account);
+    member_change(account, added, removed) = admin::MEMBER_CHANGE(MemberChangeRequest { account, added, removed });
 });
 
 messages! {
@@ -36,6 +41,8 @@ messages! {
     (DomainName, AccountPage) [(name, AccountPage { after, limit })] => DomainAccountsRequest { name, after, limit };
     HeldAddress => HeldAddress { address, is_alias => alias, holder };
     Holder => Holder { id, address, is_team => team, is_removed => removed };
+    SharedAccountAdd => SharedAccountAddRequest { address as NewAddress, members, limits, idempotency_key };
+    MemberEntry => MemberEntry { account => id, address, state };
     AclEntry => AclEntry { mailbox, to => address, rights, denied, is_blocked => blocked };
     (AccountSelector, AclChange) [(account, AclChange { mailbox, to, rights, denied })]
         => AclSetRequest { account, mailbox, to => address, rights, denied };
@@ -52,6 +59,16 @@ impl Wire<Option<String>> for Hosting {
 
     fn from_wire(wire: Option<String>) -> Result<Self, DecodeError> {
         Self::named(wire.as_deref()).ok_or(DecodeError::Unknown("hosting"))
+    }
+}
+
+impl Wire<String> for MemberState {
+    fn into_wire(self) -> String {
+        self.as_str().to_owned()
+    }
+
+    fn from_wire(wire: String) -> Result<Self, DecodeError> {
+        Ok(Self::named(&wire))
     }
 }
 

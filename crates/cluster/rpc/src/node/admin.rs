@@ -9,6 +9,7 @@ use mailstore::error::DecodeError;
 use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
+use mailstore::members::MemberEntry;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
@@ -214,6 +215,7 @@ admin_messages! {
     DeletedMail => DeletedMail;
     DeletedQuery => DeletedQuery;
     ImportStatus => ImportStatusResponse;
+    MemberEntry => MemberEntry;
     Vec<ExportedMessage> => ExportMessagesResponse;
 }
 

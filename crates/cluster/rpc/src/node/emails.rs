@@ -82,7 +82,7 @@ messages! {
     EmailPage => EmailPage { state, total, position, ids };
     QueryChanges => QueryChanges { state, total, removed, added };
     (u64, EmailId) [(index, id)] => AddedEmail { index, id };
-    Profile => EmailProfile { addresses, vacation, upload_key, sendable_bytes_max };
+    Profile => EmailProfile { addresses, memberships, vacation, upload_key, sendable_bytes_max };
     Vacation => EmailVacation { subject, text, start, end };
     VacationState => EmailVacationState { enabled, saved };
     VacationSwap => EmailVacationSwap { expected, new };

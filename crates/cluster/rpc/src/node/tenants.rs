@@ -4,6 +4,7 @@ use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::border::SourceValues;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::links::{Link, LinkKey, LinkKind};
+use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::{AccountId, GroupId};
 
@@ -33,6 +34,8 @@ calls! {
         = node_admin::ACCOUNTS_NAMING(AccountsNamingRequest { group, name }) for AuditedAdmin via slow;
     fn source_values(account: AccountId) -> SourceValues
         = node_admin::SOURCE_VALUES(AccountRequest { account }) for AuditedAdmin via slow;
+    fn member_entries(account: AccountId) -> Vec<MemberEntry> as Collected
+        = node_admin::MEMBER_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
 }
 
 messages! {

@@ -1,7 +1,7 @@
 //! Commands on account-level state.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, border, forwarding, login, mailbox, numbering, offload, rights, webhook};
+use super::{Abort, border, forwarding, login, mailbox, members, numbering, offload, rights, webhook};
 use crate::layout::row::{Counters, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys, key};
 use crate::read;
@@ -148,6 +148,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
             }
             forwarding::run(work, command)?;
         }
+        AccountCommand::Members(command) => members::run(work, command)?,
         AccountCommand::UpdateIndex(update) => super::email_index::update(work, update)?,
         AccountCommand::Webhook(command) => webhook::run(work, *command)?,
         AccountCommand::Support(command) => reply = super::support::run(work, command)?,
@@ -198,6 +199,7 @@ fn create_initial_mailboxes(work: &mut Workspace<'_>, account: &NewAccount) -> R
 }
 
 pub(super) fn set_address(work: &mut Workspace<'_>, address: &Address) -> Result<(), Abort> {
+    members::check_rename(work, address)?;
     if DomainName::of(address) != DomainName::of(&work.profile.address) {
         set_domain_policy(work, DomainPolicy::default());
     }
@@ -205,6 +207,7 @@ pub(super) fn set_address(work: &mut Workspace<'_>, address: &Address) -> Result
         || work.profile.marks.has(AccountMarks::FORMER);
     work.profile.address = address.clone();
     work.profile.marks.set(AccountMarks::FORMER, false);
+    members::follow_rename(work)?;
     remove_alias(work, address)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::workspace::Workspace;
-use super::{Abort, account, login, rights};
+use super::{Abort, account, login, members, rights};
 use crate::layout::{aliases as rows_of_aliases, key};
 use crate::read;
 use mailstore::account::{AccountState, Credentials};
@@ -58,6 +58,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
                 return refuse(BorderError::BeingRenamed);
             }
             profile.unsettled_address = Some(to.clone());
+            members::check_rename(work, to)?;
         }
         BorderCommand::FinishRename { to, aliases } => finish_rename(work, to, aliases)?,
         BorderCommand::EndRetention if is_removed => profile.state = account::PAST_RESTORE,
@@ -98,6 +99,7 @@ fn release_domain(work: &mut Workspace<'_>, domain: DomainId, is_removed: bool) 
         (true, true) => {
             work.profile.marks.set(AccountMarks::FORMER, true);
             work.profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, false);
+            members::forget_all(work)?;
         }
         (false, _) => {}
     }

@@ -147,8 +147,9 @@ fn change_members(
             });
         }
         count(domain, old.as_ref(), new.as_ref());
-        if let (MemberCheck::Limits, Some(new)) = (change.check, &new) {
-            check_limits(domain, old.as_ref(), new).map_err(Rejection::from)?;
+        if let (MemberCheck::Limits | MemberCheck::Conversion, Some(new)) = (change.check, &new) {
+            let is_new = |old: &MemberRow| change.check == MemberCheck::Conversion && old.is_team;
+            check_limits(domain, old.as_ref().filter(|old| !is_new(old)), new).map_err(Rejection::from)?;
         }
         writes.push((account, old.and_then(|old| old.name), new));
     }

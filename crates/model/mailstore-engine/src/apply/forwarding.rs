@@ -18,6 +18,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Resu
     if let ForwardingCommand::SwapVacation(swap) = command {
         swap_annotation(work, swap)?;
     }
+    if matches!(command, ForwardingCommand::MakeTeam { .. }) && !read::members(work.stored())?.is_empty() {
+        return Err(Rejection::from(ForwardingError::NotTeam).into());
+    }
     let mut forwarding = read::forwarding(work.stored())?;
     change(&mut forwarding, &mut work.profile.marks, command)?;
     if forwarding == Forwarding::default() {
@@ -138,6 +141,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::DropShares(_)
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
+        | AccountCommand::Members(_)
         | AccountCommand::UpdateIndex(_)
         | AccountCommand::Support(
             SupportCommand::ReportSendingLimit

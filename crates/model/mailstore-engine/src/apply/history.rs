@@ -37,6 +37,9 @@ pub(super) fn record(
     };
     let mut items = mail::describe(work, policy, command, reply)?;
     items.extend(settings::describe(work, command));
+    if let Command::Account(AccountCommand::Members(command)) = command {
+        items.extend(settings::describe_members(work, command)?);
+    }
     if let Reply::Secured(disabled) = reply
         && policy.has_full_history
     {

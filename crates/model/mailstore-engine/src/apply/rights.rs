@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 
 use super::transfer::next_number;
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, virtual_mailbox};
+use super::{Abort, members, virtual_mailbox};
 use crate::layout::key;
-use crate::layout::rights::{SharingRow, decode_grants, decode_sharer, encode_grants, encode_sharer};
+use crate::layout::rights::{SharerRow, SharingRow, decode_grants, encode_grants};
+use crate::read;
+use mailstore::address::Address;
 use mailstore::domain::DomainId;
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::ids::{AccountId, MailboxId};
@@ -186,17 +188,24 @@ fn notify_revoked(
     Ok(())
 }
 
-/// Notifies all grantees that the account was removed or restored.
+/// Notifies all grantees and members that the account was removed or restored.
 pub(super) fn notify_all(work: &mut Workspace<'_>, shares: bool) -> Result<(), Abort> {
+    let mut accounts = grantees(work)?;
+    accounts.extend(read::members(work.stored())?.into_keys());
+    for account in accounts {
+        notify(work, account, shares)?;
+    }
+    Ok(())
+}
+
+/// Returns the accounts that are granted rights individually in any mailbox.
+pub(super) fn grantees(work: &Workspace<'_>) -> Result<BTreeSet<AccountId>, TableError> {
     let mut accounts = BTreeSet::new();
     each_row(work, |_, grants| {
         accounts.extend(with_rights(&grants));
         true
     })?;
-    for account in accounts {
-        notify(work, account, shares)?;
-    }
-    Ok(())
+    Ok(accounts)
 }
 
 /// Returns the accounts that are granted rights individually.
@@ -227,25 +236,41 @@ fn each_row(
     Ok(())
 }
 
-/// Queues a sharing notice for an account, unless the last one said the same.
-fn notify(work: &mut Workspace<'_>, account: AccountId, shares: bool) -> Result<(), Abort> {
+/// Tells an account whether it has grants. A member keeps their notice without any.
+fn notify(work: &mut Workspace<'_>, account: AccountId, has_grants: bool) -> Result<(), Abort> {
+    let is_member = read::is_member(work.stored(), account)?;
+    queue_notice(work, account, has_grants, is_member)
+}
+
+/// Queues a sharing notice for an account, unless the last one said the same. A removed account shares nothing.
+pub(super) fn queue_notice(
+    work: &mut Workspace<'_>,
+    account: AccountId,
+    has_grants: bool,
+    is_member: bool,
+) -> Result<(), Abort> {
+    let is_served = work.check_not_removed().is_ok();
+    let shares = is_served && (has_grants || is_member);
+    let member_of = (is_served && is_member).then(|| work.profile.address.clone());
     let key = key::sharing(account);
     let known = match work.stored().get(&key)? {
         Some(row) => Some(SharingRow::decode(&row)?),
         None => None,
     };
-    if known.is_some_and(|known| known.shares) == shares {
+    let is_same = |known: &SharingRow| known.shares == shares && known.member_of == member_of;
+    if known.as_ref().map_or(!shares, is_same) {
         return Ok(());
     }
-    put_notice(work, key, known, shares)
+    put_notice(work, key, known.as_ref(), shares, member_of)
 }
 
 /// Queues a notice, replacing the previous one for the same account.
 fn put_notice(
     work: &mut Workspace<'_>,
     key: Vec<u8>,
-    last: Option<SharingRow>,
+    last: Option<&SharingRow>,
     shares: bool,
+    member_of: Option<Address>,
 ) -> Result<(), Abort> {
     if last.is_none_or(|last| last.acknowledged) {
         let notices = &mut work.counters.sharing_notices;
@@ -254,6 +279,7 @@ fn put_notice(
     let row = SharingRow {
         number: next_number(&mut work.counters)?,
         shares,
+        member_of,
         acknowledged: false,
     };
     work.put(key, row.encode());
@@ -275,7 +301,7 @@ pub(super) fn resend_notices(work: &mut Workspace<'_>) -> Result<(), Abort> {
     })?;
     failed?;
     for (key, row) in known {
-        put_notice(work, key, Some(row), row.shares)?;
+        put_notice(work, key, Some(&row), row.shares, row.member_of.clone())?;
     }
     Ok(())
 }
@@ -324,7 +350,7 @@ pub(super) fn drop_domain(work: &mut Workspace<'_>, domain: DomainId) -> Result<
     )
 }
 
-/// Removes all granted rights. Negative rights stay.
+/// Removes all granted rights. Negative rights and members stay.
 pub(super) fn drop_all(work: &mut Workspace<'_>) -> Result<(), Abort> {
     notify_all(work, false)?;
     drop_rights(work, |_| true)
@@ -350,8 +376,9 @@ fn drop_rights(work: &mut Workspace<'_>, is_grantee: impl Fn(&Grantee) -> bool) 
     Ok(())
 }
 
-/// Removes a deleted account from all ACLs. It needs no notice.
+/// Removes a deleted account from all ACLs, and from the members. It needs no notice.
 pub(super) fn remove_grantee(work: &mut Workspace<'_>, account: AccountId) -> Result<Reply, Abort> {
+    members::forget(work, account)?;
     let mut left = Vec::new();
     each_row(work, |key, mut grants| {
         let count = grants.len();
@@ -379,7 +406,7 @@ pub(super) fn remove_grantee(work: &mut Workspace<'_>, account: AccountId) -> Re
 pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) -> Result<Reply, Abort> {
     let key = key::sharer(notice.account);
     let known = match work.stored().get(&key)? {
-        Some(row) => Some(decode_sharer(&row)?),
+        Some(row) => Some(SharerRow::decode(&row)?.number),
         None => None,
     };
     if known.is_some_and(|known| known >= notice.number) {
@@ -393,7 +420,11 @@ pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) ->
         (true, Some(_)) | (false, None) => {}
     }
     if notice.shares {
-        work.put(key, encode_sharer(notice.number));
+        let row = SharerRow {
+            number: notice.number,
+            member_of: notice.member_of.clone(),
+        };
+        work.put(key, row.encode());
     } else {
         work.delete(key);
     }

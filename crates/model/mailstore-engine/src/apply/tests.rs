@@ -11,6 +11,7 @@ mod imapsieve_event;
 mod import;
 mod login;
 mod mailbox;
+mod members;
 mod message;
 mod offload;
 mod outgoing;

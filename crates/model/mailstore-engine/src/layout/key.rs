@@ -53,6 +53,7 @@ pub(crate) const LOGIN_RULES: &[u8] = &[kind::LOGIN_RULES];
 pub(crate) const APP_PASSWORDS: &[u8] = &[kind::APP_PASSWORDS];
 pub(crate) const LAST_LOGIN: &[u8] = &[kind::LAST_LOGIN];
 pub(crate) const FORWARDING: &[u8] = &[kind::FORWARDING];
+pub(crate) const ACCOUNT_MEMBERS: &[u8] = &[kind::ACCOUNT_MEMBERS];
 pub(crate) const BODY_KEYS: &[u8] = &[kind::BODY_KEYS];
 
 pub(crate) const EMAIL_INDEX: &[u8] = &[kind::EMAIL_INDEX];

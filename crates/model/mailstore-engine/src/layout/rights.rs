@@ -1,11 +1,14 @@
-//! Rows of ACLs and sharing notices.
+//! Rows of ACLs, members and sharing notices.
 
 use bytes::Bytes;
 
 use super::row::{read, write};
-use mailstore::codec::field::{all, each};
-use mailstore::codec::proto;
+use mailstore::address::Address;
+use mailstore::codec::field::{account_id, address, all, bytes_of, each};
+use mailstore::codec::{members, proto};
 use mailstore::error::DecodeError;
+use mailstore::ids::AccountId;
+use mailstore::members::Members;
 use mailstore::rights::Grant;
 use mailstore::transfer::TransferNumber;
 
@@ -19,19 +22,22 @@ pub(crate) fn decode_grants(bytes: &Bytes) -> Result<Vec<Grant>, DecodeError> {
 }
 
 /// The last sharing notice to an account, sent or pending.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct SharingRow {
     pub(crate) number: TransferNumber,
     pub(crate) shares: bool,
+    /// The address of this account, if the recipient is its member.
+    pub(crate) member_of: Option<Address>,
     /// Whether the account has acknowledged it.
     pub(crate) acknowledged: bool,
 }
 
 impl SharingRow {
-    pub(crate) fn encode(self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         write(&proto::SharingRow {
             number: self.number.0,
             shares: self.shares,
+            member_of: self.member_of.as_ref().map(ToString::to_string),
             noted: self.acknowledged,
         })
     }
@@ -41,17 +47,64 @@ impl SharingRow {
         Ok(Self {
             number: TransferNumber(row.number),
             shares: row.shares,
+            member_of: row.member_of.as_deref().map(address).transpose()?,
             acknowledged: row.noted,
         })
     }
 }
 
-/// Encodes the row of an account that shares mailboxes with this one, with the number of its notice.
-pub(crate) fn encode_sharer(number: TransferNumber) -> Bytes {
-    write(&proto::SharerRow { number: number.0 })
+/// The last notice of an account that shares mailboxes with this one.
+pub(crate) struct SharerRow {
+    pub(crate) number: TransferNumber,
+    /// Its address, if this account is its member.
+    pub(crate) member_of: Option<Address>,
 }
 
-pub(crate) fn decode_sharer(bytes: &Bytes) -> Result<TransferNumber, DecodeError> {
-    let row: proto::SharerRow = read(bytes)?;
-    Ok(TransferNumber(row.number))
+impl SharerRow {
+    pub(crate) fn encode(&self) -> Bytes {
+        write(&proto::SharerRow {
+            number: self.number.0,
+            member_of: self.member_of.as_ref().map(ToString::to_string),
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::SharerRow = read(bytes)?;
+        Ok(Self {
+            number: TransferNumber(row.number),
+            member_of: row.member_of.as_deref().map(address).transpose()?,
+        })
+    }
+}
+
+/// The members of an account.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub(crate) struct MembersRow {
+    pub(crate) members: Members,
+    /// Those who were removed last, oldest first. No restore brings them back.
+    pub(crate) former: Vec<AccountId>,
+}
+
+impl MembersRow {
+    pub(crate) fn encode(&self) -> Bytes {
+        write(&proto::AccountMembersRow {
+            members: members::encode(&self.members),
+            former: self.former.iter().map(|account| bytes_of(&account.0)).collect(),
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::AccountMembersRow = read(bytes)?;
+        let former = row.former.iter().map(|account| account_id(account));
+        Ok(Self {
+            members: members::decode(&row.members)?,
+            former: former.collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Returns whether an encoded row has a member. It parses no address, because every command of another user asks this.
+    pub(crate) fn lists(bytes: &Bytes, account: AccountId) -> Result<bool, DecodeError> {
+        let row: proto::AccountMembersRow = read(bytes)?;
+        Ok(row.members.iter().any(|member| member.account[..] == account.0))
+    }
 }

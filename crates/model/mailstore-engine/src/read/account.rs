@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ReadError, app_passwords, forwarding, last_login, login_rules};
+use super::{ReadError, app_passwords, forwarding, last_login, login_rules, members};
 use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters, NameRow, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys as rows_of_keys, key, slots};
@@ -87,6 +87,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         last_login: last_login(rows)?,
         is_from_source,
         forwarding: forwarding(rows)?,
+        members: members(rows)?,
     }))
 }
 

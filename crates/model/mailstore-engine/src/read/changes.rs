@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::ReadError;
-use super::rights::sharers;
+use super::rights::{memberships, sharers};
 use crate::layout::hot::{HotBlock, HotHeader};
 use crate::layout::row::{MailboxRow, NameRow};
 use crate::layout::{block, expunge_log, key};
@@ -67,6 +67,7 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
     Ok(MailboxTree {
         entries,
         sharers: sharers(rows)?,
+        memberships: memberships(rows)?.into_keys().collect(),
     })
 }
 

@@ -1,15 +1,20 @@
 //! Users' rights in the mailboxes of an account.
 
+use std::collections::BTreeMap;
+
 use super::ReadError;
 use super::account::counters;
-use super::changes::{mailbox, scan};
+use super::changes::{mailbox, mailboxes, scan};
 use crate::layout::key;
-use crate::layout::rights::{SharingRow, decode_grants};
+use crate::layout::rights::{MembersRow, SharerRow, SharingRow, decode_grants};
 use crate::layout::row::Profile;
 use crate::rows::ReadRows;
 use mailstore::account::AccountState;
+use mailstore::address::Address;
 use mailstore::error::{DecodeError, Rejection};
 use mailstore::ids::{AccountId, MailboxId};
+use mailstore::mailbox::Mailbox;
+use mailstore::members::{MEMBER_RIGHTS, Members};
 use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
 use mailstore::rights::{AccountAccess, Grant, MailboxAccess, Rights, SharingNotice, rights_of};
@@ -31,14 +36,32 @@ pub fn rights(
         return Ok(None);
     };
     let grants = grants(rows, &key::grants(mailbox.id))?;
-    Ok(Some(effective(&owner, &grants, user)))
+    Ok(Some(effective(&owner, owner.derived_in(&mailbox), &grants, user)))
+}
+
+/// An account as one user finds it.
+struct Owner {
+    profile: Profile,
+    /// The rights that the user has as a member; none for anybody else.
+    derived: Rights,
+}
+
+impl Owner {
+    /// Returns those rights in a mailbox. A virtual one would show mail that an ACL denies, or that was deleted.
+    fn derived_in(&self, mailbox: &Mailbox) -> Rights {
+        if mailbox.is_virtual {
+            Rights::NONE
+        } else {
+            self.derived
+        }
+    }
 }
 
 /// Returns a non-owner's effective rights. No user can change the messages of a suspended account, so those rights are
 /// not reported.
-fn effective(owner: &Profile, grants: &[Grant], user: &Visitor) -> Rights {
-    let rights = rights_of(grants, user);
-    match owner.state {
+fn effective(owner: &Owner, derived: Rights, grants: &[Grant], user: &Visitor) -> Rights {
+    let rights = rights_of(derived, grants, user);
+    match owner.profile.state {
         AccountState::Active => rights,
         AccountState::Suspended | AccountState::Removed { .. } => rights.without(MODIFYING),
     }
@@ -51,19 +74,27 @@ const MODIFYING: Rights = Rights::SEEN
     .with(Rights::EXPUNGE)
     .with(Rights::DELETE_MAILBOX);
 
-/// Returns the account's profile, unless the account was removed or lies beyond a border. To the user, it then does not exist.
-fn owner(rows: &dyn ReadRows, user: &Visitor) -> Result<Option<Profile>, ReadError> {
+/// Returns the account, unless it was removed or lies beyond a border. To the user, it then does not exist.
+fn owner(rows: &dyn ReadRows, user: &Visitor) -> Result<Option<Owner>, ReadError> {
     let Some(profile) = rows.get(key::PROFILE)? else {
         return Ok(None);
     };
     let profile = Profile::decode(&profile)?;
     let is_removed = matches!(profile.state, AccountState::Removed { .. });
     let party = || user.rules.party(&profile.address, profile.domain_policy.sharing);
-    let is_reachable = profile.id == user.account || party().shares_with(&user.party);
-    Ok((is_reachable && !is_removed).then_some(profile))
+    let is_own = profile.id == user.account;
+    if is_removed || !(is_own || party().shares_with(&user.party)) {
+        return Ok(None);
+    }
+    let derived = if !is_own && is_member(rows, user.account)? && party().admits_member(&user.party) {
+        MEMBER_RIGHTS
+    } else {
+        Rights::NONE
+    };
+    Ok(Some(Owner { profile, derived }))
 }
 
-/// Returns a non-owner's rights in the nearest existing ancestor of a name (RFC 4314 §4); empty if there is none.
+/// Returns a non-owner's rights in the nearest existing ancestor of a name (RFC 4314 §4). If there is none, only a member has any.
 ///
 /// # Errors
 /// If the tables cannot be read.
@@ -75,7 +106,7 @@ pub fn rights_above(rows: &dyn ReadRows, user: &Visitor, name: &MailboxName) -> 
             return Ok(found);
         }
     }
-    Ok(Rights::NONE)
+    Ok(owner(rows, user)?.map_or(Rights::NONE, |owner| effective(&owner, owner.derived, &[], user)))
 }
 
 /// Returns whether a non-owner has any of these rights in any mailbox.
@@ -90,9 +121,15 @@ pub fn has_rights_in_any_mailbox(
     let Some(owner) = owner(rows, user)? else {
         return Ok(false);
     };
+    if owner.derived != Rights::NONE {
+        // INBOX nearly always decides, and saves reading every mailbox.
+        let inbox = named_mailbox(rows, &owner, user, &MailboxName::inbox())?;
+        let has_one = |access: &MailboxAccess| access.rights.intersects(rights);
+        return Ok(inbox.as_ref().is_some_and(has_one) || of_member(rows, &owner, user)?.iter().any(has_one));
+    }
     let mut found = false;
     scan(rows, &key::all_grants(), &mut |_, row| {
-        found = effective(&owner, &decode_grants(row)?, user).intersects(rights);
+        found = effective(&owner, Rights::NONE, &decode_grants(row)?, user).intersects(rights);
         Ok(!found)
     })?;
     Ok(found)
@@ -115,7 +152,7 @@ pub fn access(
     user: &Visitor,
     name: Option<&MailboxName>,
 ) -> Result<Result<AccountAccess, Rejection>, ReadError> {
-    let Some(profile) = owner(rows, user)? else {
+    let Some(owner) = owner(rows, user)? else {
         // Respond as if only the mailbox were missing, so as not to reveal whether the account exists.
         return Ok(Err(match name {
             Some(_) => Rejection::NoSuchMailbox,
@@ -123,14 +160,14 @@ pub fn access(
         }));
     };
     let mailboxes = match name {
-        Some(name) => match named_mailbox(rows, &profile, user, name)? {
+        Some(name) => match named_mailbox(rows, &owner, user, name)? {
             Some(mailbox) => vec![mailbox],
             None => return Ok(Err(Rejection::NoSuchMailbox)),
         },
-        None => visible_mailboxes(rows, &profile, user)?,
+        None => visible_mailboxes(rows, &owner, user)?,
     };
     Ok(Ok(AccountAccess {
-        owner: profile.address,
+        owner: owner.profile.address,
         mailboxes,
     }))
 }
@@ -146,7 +183,7 @@ const REVEALING: Rights = Rights::LOOKUP
 /// Returns a mailbox if it exists and may be revealed to the user.
 fn named_mailbox(
     rows: &dyn ReadRows,
-    owner: &Profile,
+    owner: &Owner,
     user: &Visitor,
     name: &MailboxName,
 ) -> Result<Option<MailboxAccess>, ReadError> {
@@ -154,10 +191,10 @@ fn named_mailbox(
         return Ok(None);
     };
     let mut grants = grants(rows, &key::grants(mailbox.id))?;
-    let rights = if owner.id == user.account {
+    let rights = if owner.profile.id == user.account {
         Rights::ALL
     } else {
-        effective(owner, &grants, user)
+        effective(owner, owner.derived_in(&mailbox), &grants, user)
     };
     if !rights.contains(Rights::ADMINISTER) {
         grants.clear();
@@ -172,12 +209,17 @@ fn named_mailbox(
 
 fn visible_mailboxes(
     rows: &dyn ReadRows,
-    owner: &Profile,
+    owner: &Owner,
     user: &Visitor,
 ) -> Result<Vec<MailboxAccess>, ReadError> {
+    if owner.derived != Rights::NONE {
+        let mut mailboxes = of_member(rows, owner, user)?;
+        mailboxes.retain(|access| access.rights.contains(Rights::LOOKUP));
+        return Ok(mailboxes);
+    }
     let mut found = Vec::new();
     scan(rows, &key::all_grants(), &mut |key, row| {
-        let rights = effective(owner, &decode_grants(row)?, user);
+        let rights = effective(owner, Rights::NONE, &decode_grants(row)?, user);
         if rights.contains(Rights::LOOKUP) {
             found.push((key::mailbox_in(key)?, rights));
         }
@@ -193,6 +235,61 @@ fn visible_mailboxes(
         });
     }
     Ok(mailboxes)
+}
+
+/// Returns every mailbox with a member's rights in it.
+fn of_member(rows: &dyn ReadRows, owner: &Owner, user: &Visitor) -> Result<Vec<MailboxAccess>, ReadError> {
+    let mut lists = BTreeMap::new();
+    scan(rows, &key::all_grants(), &mut |key, row| {
+        lists.insert(key::mailbox_in(key)?, decode_grants(row)?);
+        Ok(true)
+    })?;
+    let access = |mailbox: Mailbox| {
+        let grants = lists.remove(&mailbox.id).unwrap_or_default();
+        MailboxAccess {
+            rights: effective(owner, owner.derived_in(&mailbox), &grants, user),
+            mailbox,
+            grants: Vec::new(),
+        }
+    };
+    Ok(mailboxes(rows)?.into_iter().map(access).collect())
+}
+
+/// Returns the members of the account, whether or not a border blocks them.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn members(rows: &dyn ReadRows) -> Result<Members, ReadError> {
+    Ok(members_row(rows)?.members)
+}
+
+pub(crate) fn members_row(rows: &dyn ReadRows) -> Result<MembersRow, ReadError> {
+    match rows.get(key::ACCOUNT_MEMBERS)? {
+        Some(row) => Ok(MembersRow::decode(&row)?),
+        None => Ok(MembersRow::default()),
+    }
+}
+
+pub(crate) fn is_member(rows: &dyn ReadRows, account: AccountId) -> Result<bool, ReadError> {
+    match rows.get(key::ACCOUNT_MEMBERS)? {
+        Some(row) => Ok(MembersRow::lists(&row, account)?),
+        None => Ok(false),
+    }
+}
+
+/// Returns the accounts that have this one as a member, with their addresses, as their last notices have told.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn memberships(rows: &dyn ReadRows) -> Result<BTreeMap<AccountId, Address>, ReadError> {
+    let mut found = BTreeMap::new();
+    scan(rows, &key::all_sharers(), &mut |key, row| {
+        if let Some(address) = SharerRow::decode(row)?.member_of {
+            found.insert(key::account_in(key)?, address);
+        }
+        Ok(true)
+    })?;
+    Ok(found)
 }
 
 /// Returns the ACL entries of all mailboxes.
@@ -253,6 +350,7 @@ pub fn next_sharing_notice(rows: &dyn ReadRows) -> Result<Option<SharingNotice>,
                 account: key::account_in(key)?,
                 number: row.number,
                 shares: row.shares,
+                member_of: row.member_of,
             });
         }
         Ok(row.acknowledged)

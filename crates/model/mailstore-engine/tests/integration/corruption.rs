@@ -72,6 +72,7 @@ fn sharing_commands() -> [Command; 3] {
         account: other,
         number: TransferNumber(1),
         shares: true,
+        member_of: Address::parse("team@example.org"),
     };
     [
         Command::Mailbox(MailboxCommand::Grant(grant)),
@@ -398,6 +399,8 @@ fn read_everything(rows: &MemoryRows) {
     let _ = read::access(rows, visitor, Some(&inbox()));
     let _ = read::has_rights_in_any_mailbox(rows, visitor, Rights::READ);
     let _ = read::next_sharing_notice(rows);
+    let _ = read::members(rows);
+    let _ = read::memberships(rows);
     let _ = read::scripts(rows);
     let _ = read::active_script(rows);
     let _ = read::is_tracked(rows, TRACKING_KEY, Timestamp(1));

@@ -135,6 +135,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
             })
         }
         AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),
+        AccountCommand::Members(command) => Kind::AccountMembers(command.into()),
         AccountCommand::UpdateIndex(update) => Kind::AccountUpdateIndex(update.as_ref().into()),
         AccountCommand::Support(command) => Kind::AccountSupport(command.into()),
         AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
@@ -377,6 +378,7 @@ impl From<&AccountInfo> for proto::AccountInfo {
             last_login: info.last_login.map(|time| time.0),
             at_source: info.is_from_source,
             forwarding: Some((&info.forwarding).into()),
+            members: super::members::encode(&info.members),
         }
     }
 }
@@ -399,6 +401,7 @@ impl TryFrom<proto::AccountInfo> for AccountInfo {
             last_login: info.last_login.map(Timestamp),
             is_from_source: info.at_source,
             forwarding: optional(info.forwarding)?.unwrap_or_default(),
+            members: super::members::decode(&info.members)?,
         })
     }
 }

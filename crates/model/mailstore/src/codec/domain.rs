@@ -183,6 +183,7 @@ impl From<&DomainCommand> for proto::DomainCommand {
                     .collect(),
                 check: Some(match change.check {
                     MemberCheck::Limits => Check::Limits(proto::Unit {}),
+                    MemberCheck::Conversion => Check::Conversion(proto::Unit {}),
                     MemberCheck::Nothing => Check::Nothing(proto::Unit {}),
                     MemberCheck::UnchangedSince(time) => Check::UnchangedSince(time.0),
                 }),
@@ -220,6 +221,7 @@ impl TryFrom<proto::DomainCommand> for DomainCommand {
                         .collect::<Result<_, _>>()?,
                     check: match change.check.ok_or(DecodeError::Unknown("member check"))? {
                         Check::Limits(_) => MemberCheck::Limits,
+                        Check::Conversion(_) => MemberCheck::Conversion,
                         Check::Nothing(_) => MemberCheck::Nothing,
                         Check::UnchangedSince(time) => MemberCheck::UnchangedSince(Timestamp(time)),
                     },

@@ -188,6 +188,7 @@ impl TryFrom<Kind> for Command {
             Kind::AccountDiscard(lost) => Self::Account(AccountCommand::Numbering(lost.try_into()?)),
             Kind::AccountRestoreIds(ids) => Self::Account(AccountCommand::Numbering(ids.try_into()?)),
             Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
+            Kind::AccountMembers(to) => Self::Account(AccountCommand::Members(to.try_into()?)),
             Kind::AccountUpdateIndex(update) => {
                 Self::Account(AccountCommand::UpdateIndex(Box::new(update.try_into()?)))
             }

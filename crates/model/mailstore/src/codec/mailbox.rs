@@ -89,6 +89,11 @@ impl From<&MailboxTree> for proto::MailboxTree {
         Self {
             entries: all(&tree.entries),
             sharers: tree.sharers.iter().map(|account| bytes_of(&account.0)).collect(),
+            memberships: tree
+                .memberships
+                .iter()
+                .map(|account| bytes_of(&account.0))
+                .collect(),
         }
     }
 }
@@ -98,9 +103,11 @@ impl TryFrom<proto::MailboxTree> for MailboxTree {
 
     fn try_from(tree: proto::MailboxTree) -> Result<Self, DecodeError> {
         let sharers = tree.sharers.iter().map(|account| account_id(account));
+        let memberships = tree.memberships.iter().map(|account| account_id(account));
         Ok(Self {
             entries: each(tree.entries)?,
             sharers: sharers.collect::<Result<_, _>>()?,
+            memberships: memberships.collect::<Result<_, _>>()?,
         })
     }
 }

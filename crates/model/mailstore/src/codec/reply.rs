@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::forwarding::ForwardingError;
 use crate::ids::{GroupId, MailboxId, ModSeq, Slot, Uid};
 use crate::login::AppPasswordError;
+use crate::members::MembersError;
 use crate::name::NameError;
 use crate::reply::{Appended, Copied, Expunged, Reply, Stored, TransferBegun};
 use crate::transfer::TransferNumber;
@@ -203,6 +204,11 @@ one_to_one! {
     Rejection::Forwarding(ForwardingError::NoSmarthost) => NoSmarthost Rejection::Forwarding(ForwardingError::NoSmarthost),
     Rejection::Forwarding(ForwardingError::SwitchedOff) => RedirectsOff Rejection::Forwarding(ForwardingError::SwitchedOff),
     Rejection::Forwarding(ForwardingError::SendingOff) => SendingOff Rejection::Forwarding(ForwardingError::SendingOff),
+    Rejection::Members(MembersError::TooMany) => TooManyMembers Rejection::Members(MembersError::TooMany),
+    Rejection::Members(MembersError::SharingOff) => SharingOff Rejection::Members(MembersError::SharingOff),
+    Rejection::Members(MembersError::CrossesDomain) => MembersCrossDomain Rejection::Members(MembersError::CrossesDomain),
+    Rejection::Members(MembersError::WasRemoved) => MemberWasRemoved Rejection::Members(MembersError::WasRemoved),
+    Rejection::Members(MembersError::QueuedMail) => TeamHasQueuedMail Rejection::Members(MembersError::QueuedMail),
     Rejection::Domain(DomainError::ForeignAliases) => DomainHasForeignAliases Rejection::Domain(DomainError::ForeignAliases),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),

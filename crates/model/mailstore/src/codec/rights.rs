@@ -97,7 +97,7 @@ impl TryFrom<proto::GrantChange> for GrantChange {
 }
 
 messages! {
-    SharingNotice => SharingNotice { account => from, number, shares };
+    SharingNotice => SharingNotice { account => from, number, shares, member_of };
     AccountAccess => Access { owner, mailboxes as Repeated };
 }
 

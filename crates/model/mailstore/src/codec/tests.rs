@@ -197,10 +197,11 @@ proptest! {
         let source_key = crate::source_key::SourceKey::new("sql", &account.id.0);
         let is_suspended = mailboxes % 2 == 0;
         let domain_policy = crate::domain::DomainPolicy { version: account.modseq.0, is_suspended, sharing: None };
+        let members = aliases.iter().map(|alias| (account.id, alias.clone())).collect();
         let info = query::AccountInfo {
             unsettled_address: aliases.first().cloned(),
             account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
-            is_suspended_by_domain: !is_suspended, forwarding: Default::default(),  is_from_source: false,  last_login: None,};
+            is_suspended_by_domain: !is_suspended, forwarding: Default::default(), members, is_from_source: false,  last_login: None,};
         check(&info, encode_account_info, decode_account_info);
     }
 

@@ -104,6 +104,7 @@ impl Command {
             | AccountCommand::DropShares(_)
             | AccountCommand::Border(_)
             | AccountCommand::Forwarding(_)
+            | AccountCommand::Members(_)
             | AccountCommand::UpdateIndex(_)
             | AccountCommand::Support(_)
             | AccountCommand::Webhook(_) => self.new_blobs(),

@@ -33,6 +33,14 @@ port! {
         /// As [`team_change`](Self::team_change).
         async fn team_remove(&self, team: &AccountSelector) -> Result<(), StoreError>;
 
+        /// Turns a team address into an account with the same ID and aliases. Its targets become [members](crate::members), and
+        /// those that cannot become its forward.
+        ///
+        /// # Errors
+        /// [`StoreError::Limit`] if a target is pending or none can be a member, [`Rejection::Members`](crate::Rejection::Members), a
+        /// rejection of its domain, or as [`team_change`](Self::team_change).
+        async fn team_convert(&self, team: &AccountSelector) -> Result<(), StoreError>;
+
         /// Lists the team addresses of a domain, ordered by id.
         ///
         /// # Errors

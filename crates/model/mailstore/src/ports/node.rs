@@ -144,7 +144,7 @@ port! {
         /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
         async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError>;
 
-        /// Returns the logins that may send as an account: its own, or the targets of a team address in its domain.
+        /// Returns the logins that may send as an account: its own and those of its members, or the targets of a team address in its domain.
         ///
         /// # Errors
         /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), also for a removed one, or if the node is unavailable.

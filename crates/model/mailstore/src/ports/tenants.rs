@@ -2,6 +2,7 @@
 
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
+use crate::account::QuotaLimits;
 pub use crate::account_lists::{AccountList, AddressPage, DomainList, ListQuery, NamedAccount, Survey};
 pub use crate::address::Address;
 pub use crate::border::SourceValues;
@@ -11,6 +12,7 @@ pub use crate::error::StoreError;
 pub use crate::ids::{AccountId, GroupId};
 pub use crate::links::HeldAddress;
 pub use crate::links::{Link, LinkKey, LinkKind};
+pub use crate::members::MemberEntry;
 pub use crate::name::MailboxName;
 pub use crate::query::AccountInfo;
 pub use crate::rights::Rights;
@@ -50,6 +52,19 @@ pub struct AclChange {
     pub rights: Option<Rights>,
     /// Replaces the negative rights.
     pub denied: Option<Rights>,
+}
+
+/// A new account that has members and no password.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SharedAccountAdd {
+    /// Its address.
+    pub address: Address,
+    /// The addresses of its members, of whom it needs at least one.
+    pub members: Vec<Address>,
+    /// The quota limits; `None` uses the defaults of the domain and the site.
+    pub limits: Option<QuotaLimits>,
+    /// As in [`AccountAdd`](super::AccountAdd).
+    pub idempotency_key: Option<String>,
 }
 
 port! {
@@ -128,6 +143,25 @@ port! {
         /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) for an unknown grantee,
         /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted) for the owner, another rejection, or a storage error.
         async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError>;
+
+        /// Creates an account that has members and no password.
+        ///
+        /// # Errors
+        /// As [`account_add`](super::Administration::account_add) and [`member_change`](Self::member_change).
+        async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError>;
+
+        /// Lists the members of an account, ordered by address.
+        ///
+        /// # Errors
+        /// As [`account_show`](super::Administration::account_show).
+        async fn member_list(&self, account: &AccountSelector) -> Result<Vec<MemberEntry>, StoreError>;
+
+        /// Removes some members of an account, and then adds some. Removing somebody who is no member changes nothing.
+        ///
+        /// # Errors
+        /// [`StoreError::Limit`] if an added address is not that of another account in the same domain,
+        /// [`Rejection::Members`](crate::Rejection::Members), or as [`account_show`](super::Administration::account_show).
+        async fn member_change(&self, account: &AccountSelector, added: Vec<Address>, removed: Vec<Address>) -> Result<(), StoreError>;
     }
 }
 
@@ -222,5 +256,11 @@ port! {
         /// # Errors
         /// If the node or the source is unavailable.
         async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError>;
+
+        /// Lists the members of an account, ordered by address. It needs feature level 16.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
+        async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError>;
     }
 }

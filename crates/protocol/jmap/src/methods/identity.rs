@@ -1,7 +1,8 @@
 //! Identities (RFC 8621 §6).
 //!
-//! The account's address and each of its aliases has one. A private annotation holds their names and signatures, and the identities
-//! that the user has added. IMAP can write that annotation, so no identity authorises sending.
+//! The account's address and each of its aliases has one, and so has each account of which it is a member. A private annotation
+//! holds their names and signatures, and the identities that the user has added. IMAP can write that annotation, so no identity
+//! authorises sending.
 
 use std::collections::BTreeMap;
 
@@ -113,6 +114,17 @@ impl Identities {
             object(&id, &identity)
         });
         let mut all: Vec<_> = own.into_iter().collect();
+        let personal = login.as_ref().and_then(|login| stored.get(&own_id(login)));
+        for address in &profile.memberships {
+            let id = own_id(address.as_str());
+            // The notice of a rename may still be on its way, while another account has the address.
+            if all.iter().all(|known| id_of(known) != id) {
+                all.push(object(
+                    &id,
+                    &of_membership(address.as_str(), stored.get(&id), personal),
+                ));
+            }
+        }
         let added = stored
             .iter()
             .filter(|(id, identity)| identity.may_delete && all.iter().all(|own| id_of(own) != *id));
@@ -162,6 +174,21 @@ impl Identities {
     }
 }
 
+/// Returns the identity for an account of which the user is a member. Until they edit it, it has their personal name and signature,
+/// but not their Reply-To and Bcc, which would take the answers away from the other members.
+fn of_membership(address: &str, edited: Option<&Identity>, personal: Option<&Identity>) -> Identity {
+    let inherited = || Identity {
+        reply_to: None,
+        bcc: None,
+        ..personal.cloned().unwrap_or_default()
+    };
+    Identity {
+        email: address.to_owned(),
+        may_delete: false,
+        ..edited.cloned().unwrap_or_else(inherited)
+    }
+}
+
 /// Returns the identity of the address with which the user logged in when they last saved one.
 fn of_former_login<'a>(
     stored: &'a BTreeMap<String, Identity>,
@@ -189,7 +216,7 @@ fn of_former_login<'a>(
         .max_by_key(|identity| similarity(&identity.email))
 }
 
-/// Returns the ID of the identity of the account's address, or of an alias.
+/// Returns the ID of the identity of the account's address, an alias or a membership.
 fn own_id(address: &str) -> String {
     ids::hex("I", &blake3::hash(address.as_bytes()).as_bytes()[..8])
 }

@@ -80,6 +80,7 @@ samples! {
         login_rules: LoginRules::default(),
         idempotency_key: None,
     };
+    mailstore::ports::SharedAccountAdd = Self { address: Sample::sample(_at), members: Vec::new(), limits: None, idempotency_key: None };
     BackendChange = Self::CutOver;
     AppPasswordName = Self::parse("phone").expect("a name");
     Protocols = Self::ALL;

@@ -13,6 +13,7 @@ mod lifecycle;
 mod mail;
 mod mailboxes;
 mod marks;
+mod members;
 mod merge;
 mod pass;
 mod rights;

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use account_store::tables;
 use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationChange};
-use mailstore::command::{Command, MailboxCommand, MessageCommand, NewDelivery};
+use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::domain::DomainName;
 use mailstore::import::ImportCommand;
 use mailstore::login::AppPasswordError;
+use mailstore::members::{MembersCommand, MembersError};
 use mailstore::plural::counted;
 use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
 use mailstore::rights::{Grantee, Rights};
@@ -71,6 +72,9 @@ impl Restorer {
             target.note(
                 "a copy under another address gets no aliases, access rights, forward, vacation reply or outgoing queue",
             );
+            if !read::members(rows)?.is_empty() {
+                target.note("the copy has no members");
+            }
         } else if !self.request.is_dry_run {
             self.add_annotations_of_others(target, saved).await?;
         }
@@ -146,6 +150,8 @@ impl Restorer {
             if is_untouched
                 || matches!(what, Setting::LastLogin | Setting::Secured)
                 || matches!(part, Part::Alias(_))
+                // The account refuses a member who has been removed here.
+                || matches!(part, Part::Member(..))
                 || (is_missing_grant && self.has_new_grantee(&part).await?)
             {
                 self.add_part(target, &what.to_string(), part).await?;
@@ -203,6 +209,10 @@ impl Restorer {
             return Ok(());
         }
         match self.store_part(target, part).await {
+            Err(StoreError::Rejected(rejection @ Rejection::Members(MembersError::WasRemoved))) => {
+                target.note(&format!("{what}: {rejection}"));
+                Ok(())
+            }
             Err(StoreError::Rejected(rejection)) => {
                 // A grantee may be in the part of the backup that cannot be read, and an alias may be freed.
                 target.is_partial |= matches!(rejection, Rejection::NoSuchAccount | Rejection::AddressTaken);
@@ -266,6 +276,13 @@ impl Restorer {
                 }
                 return Ok(());
             }
+            Part::Member(saved, address) => {
+                let member = self.member_here(saved, &address).await?;
+                let restore = MembersCommand::Restore(member.ok_or(Rejection::NoSuchAccount)?, address);
+                return self
+                    .change(target, Command::Account(AccountCommand::Members(restore)))
+                    .await;
+            }
             Part::Annotation(annotation) => extras.annotations.push(annotation),
             Part::Grant(mut grant) => {
                 if let Some(to) = &mut grant.to {
@@ -281,6 +298,19 @@ impl Restorer {
             }
         }
         router.import_extras(&target.selector(), extras).await
+    }
+
+    /// Returns the account that a saved member has here. It may be a removed one, whose membership resumes when it is brought back.
+    pub(super) async fn member_here(
+        &self,
+        saved: AccountId,
+        added_as: &Address,
+    ) -> Result<Option<AccountId>, StoreError> {
+        let member = match self.successor_of(saved, Some(added_as)).await? {
+            None => self.service.existing_account(saved).await?,
+            served => served,
+        };
+        Ok(member.map(|member| member.id))
     }
 
     /// Before level 13, the scripts of a copy can only be inactive. A secured account cannot be restored then.

@@ -40,13 +40,17 @@ pub(super) enum Part {
     Alias(Address),
     Annotation(ImportedAnnotation),
     Grant(ImportedGrant),
+    /// The ID that the member has in the saved state, and the address under which they were added.
+    Member(AccountId, Address),
 }
 
 impl Part {
     pub(super) fn commands(&self) -> &[Command] {
         match self {
             Self::Commands(commands) => commands,
-            Self::Initial(_) | Self::Alias(_) | Self::Annotation(_) | Self::Grant(_) => &[],
+            Self::Initial(_) | Self::Alias(_) | Self::Annotation(_) | Self::Grant(_) | Self::Member(..) => {
+                &[]
+            }
         }
     }
 }
@@ -159,6 +163,7 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         last_login,
         is_from_source,
         forwarding,
+        members,
         // Other parts have these.
         aliases: _,
         login_rules: _,
@@ -214,6 +219,12 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         );
     } else if !forward.targets.is_empty() {
         add(Setting::Forward, ForwardingCommand::SetForward(forward));
+    }
+    for (id, address) in members {
+        parts.push((
+            Setting::Member(*id, address.clone()),
+            Part::Member(*id, address.clone()),
+        ));
     }
 }
 

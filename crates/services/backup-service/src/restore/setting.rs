@@ -16,7 +16,7 @@ use mailstore::name::MailboxName;
 use mailstore::rights::Rights;
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore::support::{SupportCommand, passes_mail_on};
-use mailstore::{Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 
 use super::catch_up::Stage;
@@ -50,6 +50,8 @@ pub(super) enum Setting {
     Subscription(MailboxName),
     /// Of a grantee, or else of anyone.
     Rights(MailboxName, Option<Address>),
+    /// With the address under which they were added.
+    Member(AccountId, Address),
     /// On a mailbox, or else on the server.
     Annotation(Option<MailboxName>, EntryName),
 }
@@ -79,7 +81,7 @@ impl Setting {
             | Self::Annotation(..) => Some(Stage::Settings),
             // After a cutover, users must find their mail.
             Self::Home => Some(Stage::Mail),
-            Self::Secured | Self::LastLogin | Self::Rights(..) => None,
+            Self::Secured | Self::LastLogin | Self::Rights(..) | Self::Member(..) => None,
         }
     }
 
@@ -109,6 +111,7 @@ impl Setting {
             | Self::Alias(_)
             | Self::Home
             | Self::VirtualMailbox(_)
+            | Self::Member(..)
             | Self::Subscription(_) => false,
         }
     }
@@ -157,6 +160,7 @@ impl Setting {
             | Self::Alias(_)
             | Self::Home
             | Self::TeamTargets
+            | Self::Member(..)
             | Self::Rights(..) => return Err(Rejection::NotPermitted.into()),
         })
     }
@@ -176,6 +180,7 @@ impl fmt::Display for Setting {
             Self::Quota => write!(formatter, "quota"),
             Self::SendingLimit => write!(formatter, "sending limit"),
             Self::Alias(alias) => write!(formatter, "alias {alias}"),
+            Self::Member(_, address) => write!(formatter, "member {address}"),
             Self::Home => write!(formatter, "home"),
             Self::Forward => write!(formatter, "forward"),
             Self::Vacation => write!(formatter, "vacation reply"),

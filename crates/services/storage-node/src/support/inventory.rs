@@ -1,7 +1,9 @@
-//! Completes an inventory with what only scripts and identities tell.
+//! Completes an inventory with what only scripts, identities and other accounts tell.
 
 use std::collections::BTreeMap;
 
+use mailstore::members::MemberEntry;
+use mailstore::ports::NodeTenants;
 use mailstore::support::{Inventory, InventoryItem, InventoryKind};
 use mailstore::{AccountId, StoreError};
 use serde_json::Value;
@@ -42,6 +44,17 @@ impl Node {
             }
         }
         Ok(inventory)
+    }
+
+    /// Lists the members. The stored inventory lacks them, because it is what securing disables.
+    pub(super) async fn member_items(&self, account: AccountId) -> Result<Vec<InventoryItem>, StoreError> {
+        let members = NodeTenants::member_entries(self, account).await?.into_iter();
+        let item = |member: MemberEntry| InventoryItem {
+            targets: vec![member.address.to_string()],
+            detail: member.state.as_str().to_owned(),
+            ..InventoryKind::Member.into()
+        };
+        Ok(members.map(item).collect())
     }
 }
 

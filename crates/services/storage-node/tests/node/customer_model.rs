@@ -2,6 +2,7 @@
 //! and reused. The model does not predict results: it records who owns what, and checks that no success crosses a border.
 
 mod mail;
+mod members;
 mod portal;
 mod thief;
 

@@ -8,6 +8,7 @@ mod drafts;
 mod edits;
 mod every_method;
 mod filing;
+mod members;
 mod reading;
 mod scripts;
 mod sending;

@@ -37,6 +37,7 @@ mod jmap;
 mod listings;
 mod login;
 mod mailboxes;
+mod members;
 mod messages;
 mod metrics;
 mod offload;

@@ -5,6 +5,7 @@ mod domains;
 mod history;
 mod identity;
 mod logins;
+mod members;
 mod moving;
 mod offloaded;
 mod removed;

@@ -5,6 +5,7 @@ use futures::{StreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::border::AccountMarks;
 use mailstore::forwarding::ForwardingError;
+use mailstore::members::MembersError;
 use mailstore::ports::forwarding::*;
 use mailstore::target::{Binding, Target};
 use mailstore::time::Timestamp;
@@ -64,6 +65,10 @@ impl ForwardingAdministration for Recorder {
 
     async fn team_remove(&self, _: &AccountSelector) -> Result<(), StoreError> {
         Err(ForwardingError::NotTeam.into())
+    }
+
+    async fn team_convert(&self, _: &AccountSelector) -> Result<(), StoreError> {
+        Err(MembersError::QueuedMail.into())
     }
 
     async fn domain_teams(
@@ -130,6 +135,10 @@ async fn forwarding_calls_round_trip() {
     assert_eq!(
         client.team_remove(&demo()).await,
         Err(ForwardingError::NotTeam.into())
+    );
+    assert_eq!(
+        client.team_convert(&demo()).await,
+        Err(MembersError::QueuedMail.into())
     );
     let name = DomainName::parse("example.org").expect("a domain");
     let teams = client

@@ -51,6 +51,7 @@ pub(super) fn by_id() -> AccountSelector {
 
 pub(super) fn account(state: AccountState) -> AccountInfo {
     AccountInfo {
+        members: Default::default(),
         account: Account {
             marks: mailstore::border::AccountMarks::default(),
             id: AccountId([7; 16]),
@@ -170,6 +171,7 @@ pub(super) fn tree() -> MailboxTree {
     MailboxTree {
         entries: vec![full, used_up, only_subscribed],
         sharers: Vec::new(),
+        memberships: Vec::new(),
     }
 }
 

@@ -7,9 +7,12 @@ use mailstore::address::Address;
 use mailstore::domain::{Domain, DomainChange, DomainError, DomainName, DomainSettings};
 use mailstore::links::{HeldAddress, Holder};
 use mailstore::login::{ProtocolSwitch, Protocols};
+use mailstore::members::{MemberEntry, MemberState};
 use mailstore::name::MailboxName;
 use mailstore::ports::Administration;
-use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
+use mailstore::ports::{
+    AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, SharedAccountAdd, TenantAdministration,
+};
 use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
 use mailstore::sharing::SharingPolicy;
@@ -137,6 +140,58 @@ impl TenantAdministration for Recorder {
         self.record(format!("acl {account:?} {change:?}")).await;
         Ok(())
     }
+
+    async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
+        self.record(format!("shared {add:?}")).await;
+        Ok(member().account)
+    }
+
+    async fn member_list(&self, _: &AccountSelector) -> Result<Vec<MemberEntry>, StoreError> {
+        Ok(vec![member()])
+    }
+
+    async fn member_change(
+        &self,
+        account: &AccountSelector,
+        added: Vec<Address>,
+        removed: Vec<Address>,
+    ) -> Result<(), StoreError> {
+        self.record(format!("members {account:?} {added:?} {removed:?}"))
+            .await;
+        Ok(())
+    }
+}
+
+fn member() -> MemberEntry {
+    MemberEntry {
+        account: AccountId([5; 16]),
+        address: held().address,
+        state: MemberState::Blocked,
+    }
+}
+
+#[tokio::test]
+async fn member_calls_round_trip() {
+    let served = Fixture::start();
+    let client = &served.client;
+    let members = vec![member().address];
+    let add = SharedAccountAdd {
+        address: Address::parse("support@example.org").expect("an address"),
+        members: members.clone(),
+        limits: Some(Default::default()),
+        idempotency_key: Some("key".to_owned()),
+    };
+    assert_eq!(client.shared_account_add(add.clone()).await, Ok(member().account));
+    served.assert_called(&format!("shared {add:?}")).await;
+    assert_eq!(client.member_list(&demo()).await, Ok(vec![member()]));
+    assert_eq!(
+        client.member_change(&demo(), members.clone(), Vec::new()).await,
+        Ok(())
+    );
+    served
+        .assert_called(&format!("members {DEMO} {members:?} []"))
+        .await;
+    served.finish().await;
 }
 
 #[tokio::test]

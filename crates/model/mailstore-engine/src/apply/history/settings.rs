@@ -1,10 +1,13 @@
 //! Describes what a command has done to the settings of an account.
 
 use crate::apply::workspace::Workspace;
+use crate::read;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
+use mailstore::error::TableError;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::login::{LoginChange, ProtocolSwitch};
+use mailstore::members::{Members, MembersCommand};
 use mailstore::name::MailboxName;
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore::support::{
@@ -34,6 +37,32 @@ pub(super) fn describe_disabled(disabled: &Inventory) -> impl Iterator<Item = It
     disabled
         .descriptions()
         .map(|thing| item(Kind::Secured, &format!("disabled {thing}")))
+}
+
+/// Returns an item for each member who has come or gone.
+pub(super) fn describe_members(
+    work: &Workspace<'_>,
+    command: &MembersCommand,
+) -> Result<Vec<Item>, TableError> {
+    let before = read::members(work.stored())?;
+    let mut details = Vec::new();
+    let added: Members = match command {
+        MembersCommand::Change { added, removed } => {
+            let left = removed
+                .iter()
+                .filter(|(id, _)| before.contains_key(id) && !added.contains_key(id));
+            details.extend(left.map(|(_, address)| format!("member {address} removed")));
+            added.clone()
+        }
+        MembersCommand::Restore(id, address) => [(*id, address.clone())].into(),
+        MembersCommand::Convert(conversion) => {
+            details.push("converted from a team address".to_owned());
+            conversion.members.clone()
+        }
+    };
+    let new = added.iter().filter(|(id, _)| !before.contains_key(id));
+    details.extend(new.map(|(_, address)| format!("member {address} added")));
+    Ok(details.iter().map(|detail| item(Kind::Account, detail)).collect())
 }
 
 fn item(kind: Kind, detail: &str) -> Item {

@@ -56,6 +56,7 @@ impl Fixture {
             account,
             number,
             shares,
+            ..
         } = notice?;
         let acknowledged = TransferCommand::SharingAcknowledged { account, number };
         for _ in 0..2 {
@@ -236,6 +237,7 @@ fn notices_apply_in_number_order() {
             account: ADA,
             number: TransferNumber(number),
             shares,
+            member_of: None,
         };
         let record = TransferCommand::RecordSharing(notice);
         assert_eq!(fixture.run(Command::Transfer(record)), Ok(Reply::Done));

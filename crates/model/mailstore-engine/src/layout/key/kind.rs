@@ -79,4 +79,5 @@ kinds! {
     REMOVAL = 113,
     SUBMISSION_LOG = 114,
     SUBMISSION = 115,
+    ACCOUNT_MEMBERS = 116,
 }

@@ -571,13 +571,20 @@ fn transfer_command() -> impl Strategy<Value = TransferCommand> {
             number,
             outcome
         }),
-        (account_id(), number(), any::<bool>()).prop_map(|(account, number, shares)| {
-            TransferCommand::RecordSharing(SharingNotice {
-                account,
-                number,
-                shares,
-            })
-        }),
+        (
+            account_id(),
+            number(),
+            any::<bool>(),
+            proptest::option::of(address())
+        )
+            .prop_map(|(account, number, shares, member_of)| {
+                TransferCommand::RecordSharing(SharingNotice {
+                    account,
+                    number,
+                    shares,
+                    member_of,
+                })
+            }),
         (account_id(), number())
             .prop_map(|(account, number)| TransferCommand::SharingAcknowledged { account, number }),
         account_id().prop_map(TransferCommand::RemoveGrantee),

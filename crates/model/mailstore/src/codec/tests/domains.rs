@@ -15,6 +15,7 @@ use crate::domain::{
 use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap};
 use crate::links::{Link, LinkChange};
 use crate::login::{ProtocolSwitch, Protocols};
+use crate::members::{Conversion, MembersCommand};
 use crate::sharing::SharingPolicy;
 use crate::target::{Binding, Target};
 use crate::webhook::{EventNumber, WebhookCommand};
@@ -68,6 +69,7 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         .prop_map(|(account, address, bytes, is_team)| Member::new(account, &address, bytes, is_team));
     let check = prop_oneof![
         Just(MemberCheck::Limits),
+        Just(MemberCheck::Conversion),
         Just(MemberCheck::Nothing),
         time().prop_map(MemberCheck::UnchangedSince)
     ];
@@ -125,9 +127,35 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
             Just(WebhookCommand::ReportRefusal)
         ]
         .prop_map(|command| Command::Account(AccountCommand::Webhook(command))),
+        members_command().prop_map(|command| Command::Account(AccountCommand::Members(command))),
         of_domain.prop_map(Command::Domain),
         policy.prop_map(Command::Account),
         account_id().prop_map(|user| Command::Account(AccountCommand::DropShares(user))),
+    ]
+}
+
+fn members_command() -> impl Strategy<Value = MembersCommand> {
+    let members = || proptest::collection::btree_map(account_id(), address(), 0..3);
+    let targets = || proptest::collection::btree_set(target(), 0..3);
+    let conversion = (targets(), members(), targets(), any::<Option<u64>>());
+    prop_oneof![
+        (members(), members()).prop_map(|(added, removed)| MembersCommand::Change { added, removed }),
+        (account_id(), address()).prop_map(|(account, address)| MembersCommand::Restore(account, address)),
+        conversion.prop_map(|(targets, members, forward, storage_bytes)| {
+            MembersCommand::Convert(Box::new(Conversion {
+                targets,
+                members,
+                forward,
+                limits: crate::account::QuotaLimits {
+                    storage_bytes,
+                    ..Default::default()
+                },
+                mailboxes: vec![(
+                    crate::name::MailboxName::inbox(),
+                    crate::mailbox::SpecialUse::SENT,
+                )],
+            }))
+        }),
     ]
 }
 

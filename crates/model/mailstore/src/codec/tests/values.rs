@@ -381,8 +381,12 @@ pub fn tree() -> impl Strategy<Value = MailboxTree> {
         mailbox,
         subscribed,
     });
-    let parts = (vec(entry, 0..4), vec(account_id(), 0..3));
-    parts.prop_map(|(entries, sharers)| MailboxTree { entries, sharers })
+    let parts = (vec(entry, 0..4), vec(account_id(), 0..3), vec(account_id(), 0..3));
+    parts.prop_map(|(entries, sharers, memberships)| MailboxTree {
+        entries,
+        sharers,
+        memberships,
+    })
 }
 
 fn states() -> impl Strategy<Value = Vec<MessageState>> {

@@ -144,6 +144,7 @@ mod tests {
         MailboxTree {
             entries,
             sharers: Vec::new(),
+            memberships: Vec::new(),
         }
     }
 

@@ -297,6 +297,7 @@ mod tests {
         Arc::new(MailboxTree {
             entries: entries.collect(),
             sharers: Vec::new(),
+            memberships: Vec::new(),
         })
     }
 
@@ -474,6 +475,7 @@ mod tests {
             let tree = MailboxTree {
                 entries,
                 sharers: Vec::new(),
+                memberships: Vec::new(),
             };
             AccountView::new(Names::own(OWNER, Arc::new(tree)), annotations)
         };

@@ -205,6 +205,9 @@ impl CatchUp<'_> {
         {
             return Ok(());
         }
+        if !Self::check_converted(target, sides, stage)? {
+            return Ok(());
+        }
         let secured = self.merge_securing(target, sides, stage).await?;
         let sides = Sides {
             ancestor: secured.as_ref().or(sides.ancestor),
@@ -221,6 +224,7 @@ impl CatchUp<'_> {
                 }
                 self.merge_settings(target, sides, stage).await?;
                 self.merge_rights(target, sides, stage).await?;
+                Box::pin(self.merge_members(target, sides, stage)).await?;
             }
         }
         if self.has_failed(target, sides) {

@@ -61,6 +61,8 @@ fn rule(kind: &str) -> Rule {
         ],
         // Rebuilt from the ACLs and the saved searches.
         &["SHARING", "SHARER", "SOURCE_REFS", "BACK_REFS"],
+        // A restore leaves out the removed members that it remembers. The tests in `members` compare the others.
+        &["ACCOUNT_MEMBERS"],
         // Queued work that the old cluster may have done; reported.
         &[
             "TRANSFER",

@@ -3,11 +3,12 @@
 use mailstore::UidSet;
 use mailstore::domain::DomainName;
 use mailstore::message::EmailId;
-use mailstore::ports::MtaDirectory;
+use mailstore::ports::{MtaDirectory, TenantAdministration};
 use mailstore::query::MessageParts;
 
 use super::*;
 use crate::delivery::resolve;
+use crate::members::{addresses, change_members, members_of};
 
 const NEW: &str = "new@example.net";
 
@@ -114,6 +115,51 @@ async fn check(seed: u64) -> usize {
     assert_eq!(disaster.cluster.topology().backup.job.conflicts, 0);
     disaster.read_everything().await;
     interruptions
+}
+
+/// The second site misses that one member has left, and that another has come.
+async fn check_members(seed: u64) -> Vec<String> {
+    let backup = simulation::backup_in_memory();
+    let mut disaster =
+        Disaster::with_machines(seed, 1, |machine| machine.backup = Some(backup.clone())).await;
+    let [owner, leaver, stayer] = [0, 1, 2].map(|number| disaster.accounts[number].0.clone());
+    let router = disaster.cluster.world.router();
+    // A router learns the feature level with its first call.
+    until("the first members", async || {
+        router.account_show(&by_address(&owner)).await.ok()?;
+        let added = addresses(&[&leaver, &stayer]);
+        router
+            .member_change(&by_address(&owner), added, Vec::new())
+            .await
+            .ok()
+    })
+    .await;
+    disaster.cluster.at_rest().await;
+    sleep(15 * SECOND).await;
+    let world = &disaster.cluster.world;
+    world.cut_sites(Cut::Silent);
+    world
+        .add_account("joiner@example.org", PASSWORD)
+        .await
+        .expect("an account");
+    change_members(&router, &owner, &["joiner@example.org"], &[&leaver]).await;
+    sleep(15 * SECOND).await;
+    disaster.cluster.lose_primary_site().await;
+    assert_eq!(disaster.cluster.order_takeover().await, Ok(()));
+    disaster.cluster.execute_takeover(|| u64::MAX / 2).await;
+    let caught_up = async {
+        while !disaster.cluster.topology().backup.forks.is_empty() {
+            sleep(5 * SECOND).await;
+        }
+    };
+    timeout(300 * SECOND, caught_up).await.expect("the catch-up ends");
+    members_of(&disaster.cluster.world.router(), &owner).await
+}
+
+#[test]
+fn catch_up_removes_and_adds_members() {
+    let expected = ["joiner@example.org active", "user-2@example.org active"].map(str::to_owned);
+    assert_eq!(run_seed(1, || check_members(1)), Ok(expected.into()));
 }
 
 #[test]

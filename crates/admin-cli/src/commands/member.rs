@@ -1,0 +1,129 @@
+//! `facteur member`.
+
+use clap::{Args, Subcommand};
+use mailstore::address::Address;
+use mailstore::members::MemberEntry;
+use mailstore::ports::Administration;
+use serde::Serialize;
+
+use super::{invalid, named, refused};
+use crate::arguments::addresses::{AccountArgument, parse_member};
+use crate::console::Console;
+use crate::error::CliError;
+use crate::output::list::list_all;
+use crate::output::table::{Align, Column};
+use crate::output::{Format, confirm};
+
+/// Subcommands of `member`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum MemberCommand {
+    /// Let users read and change all mail of an account, also its past mail, and send as it
+    Add(MemberArguments),
+    /// Remove members; they lose the account's mail, and can no longer send as it
+    Remove(MemberArguments),
+    /// List the members of an account
+    List(AccountArgument),
+}
+
+/// Some members of an account.
+#[derive(Clone, Debug, Args)]
+pub struct MemberArguments {
+    #[command(flatten)]
+    account: AccountArgument,
+    /// Addresses of other accounts in the same domain
+    #[arg(value_name = "MEMBER", value_delimiter = ',', value_parser = parse_member, required = true)]
+    members: Vec<Address>,
+}
+
+const COLUMNS: [Column; 3] = [
+    ("ADDRESS", Align::Left),
+    ("STATE", Align::Left),
+    ("ID", Align::Left),
+];
+
+/// Field names are the JSON keys.
+#[derive(Serialize)]
+struct MemberView {
+    id: String,
+    address: String,
+    state: &'static str,
+}
+
+impl MemberCommand {
+    pub(crate) fn account(&self) -> &AccountArgument {
+        match self {
+            Self::Add(arguments) | Self::Remove(arguments) => &arguments.account,
+            Self::List(account) => account,
+        }
+    }
+}
+
+pub(crate) async fn run(
+    command: &MemberCommand,
+    format: Format,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let account = &command.account().account;
+    let changed = match command {
+        MemberCommand::List(_) => {
+            let views = service.member_list(account).await?.into_iter().map(view);
+            return list_all(views, COLUMNS, row, format, console);
+        }
+        MemberCommand::Add(arguments) => {
+            service
+                .member_change(account, arguments.members.clone(), Vec::new())
+                .await
+        }
+        MemberCommand::Remove(arguments) => {
+            check_are_members(arguments, service).await?;
+            service
+                .member_change(account, Vec::new(), arguments.members.clone())
+                .await
+        }
+    };
+    changed.map_err(refused)?;
+    confirm(
+        format,
+        console,
+        &format!("Changed the members of {}.", named(account)),
+    )
+}
+
+/// Fails unless each address is that of a member, since a typing error would leave somebody with the mail.
+async fn check_are_members(
+    arguments: &MemberArguments,
+    service: &dyn Administration,
+) -> Result<(), CliError> {
+    let account = &arguments.account.account;
+    let entries = service.member_list(account).await?;
+    for address in &arguments.members {
+        if entries.iter().any(|entry| entry.address == *address) {
+            continue;
+        }
+        let holder = service
+            .address_owner(address)
+            .await
+            .ok()
+            .map(|info| info.account.id);
+        if entries.iter().all(|entry| Some(entry.account) != holder) {
+            return Err(invalid(format!(
+                "{address} is not a member of {}",
+                named(account)
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn view(entry: MemberEntry) -> MemberView {
+    MemberView {
+        id: entry.account.to_string(),
+        address: entry.address.to_string(),
+        state: entry.state.as_str(),
+    }
+}
+
+fn row(view: MemberView) -> [String; 3] {
+    [view.address, view.state.to_owned(), view.id]
+}

@@ -1,0 +1,131 @@
+//! The members of an account: users of its domain who work in all its mailboxes, and may send as it.
+//!
+//! Their rights are derived from the list at each use, and no ACL has them. They learn of the account from a
+//! [sharing notice](crate::rights::SharingNotice). All of this needs feature level 16.
+
+use std::collections::BTreeMap;
+
+use crate::account::QuotaLimits;
+use crate::address::Address;
+use crate::error::StoreError;
+use crate::ids::AccountId;
+use crate::limits::MEMBERS_MAX;
+use crate::mailbox::SpecialUse;
+use crate::name::MailboxName;
+use crate::rights::Rights;
+use crate::target::BoundTargets;
+
+/// The rights of a member in each real mailbox and at the top level, before ACL entries add to them or deny some.
+pub const MEMBER_RIGHTS: Rights = Rights::ALL.without(Rights::ADMINISTER);
+
+/// Members by their ID. The address is the one under which each was added. It decides nothing, since it may be another account's by now.
+pub type Members = BTreeMap<AccountId, Address>;
+
+/// Commands on the members of an account.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum MembersCommand {
+    /// Removes some members, and then adds some. The others stay, also under concurrent changes.
+    Change {
+        /// The accounts to add.
+        added: Members,
+        /// The members to remove. Their addresses are for the history.
+        removed: Members,
+    },
+    /// Adds a member from a backup, whatever the borders say today. It is rejected for one who has been removed from this list.
+    Restore(AccountId, Address),
+    /// Turns a team address into an account with members.
+    Convert(Box<Conversion>),
+}
+
+/// What a team address becomes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Conversion {
+    /// The targets that it must still have, or the command is rejected with [`DecisionConflict`](crate::Rejection::DecisionConflict).
+    pub targets: BoundTargets,
+    /// The targets that become members.
+    pub members: Members,
+    /// The targets of its forward, which keeps a copy.
+    pub forward: BoundTargets,
+    /// Its quota.
+    pub limits: QuotaLimits,
+    /// The mailboxes to create, regardless of that quota.
+    pub mailboxes: Vec<(MailboxName, SpecialUse)>,
+}
+
+/// A member as shown to administrators.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct MemberEntry {
+    /// The member's account.
+    pub account: AccountId,
+    /// Its login address. If that is unknown or in another domain, the one under which it was added.
+    pub address: Address,
+    /// Whether the membership has an effect.
+    pub state: MemberState,
+}
+
+/// Whether a membership has an effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemberState {
+    /// It has.
+    Active,
+    /// The sharing policy is `off`, or the member has moved to another domain.
+    Blocked,
+    /// The member's account is removed.
+    Removed,
+    /// The member's group does not respond.
+    Unknown,
+}
+
+impl MemberState {
+    /// Returns its name in commands and in the APIs.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Active => "active",
+            Self::Blocked => "blocked",
+            Self::Removed => "removed",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// Returns the state of this name. One of a later version is unknown.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        let all = [Self::Active, Self::Blocked, Self::Removed];
+        let known = all.into_iter().find(|state| state.as_str() == name);
+        known.unwrap_or(Self::Unknown)
+    }
+}
+
+/// Why a change that concerns members is refused.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum MembersError {
+    /// [`MEMBERS_MAX`] would be exceeded.
+    #[error("too many members: an account can have {MEMBERS_MAX}")]
+    TooMany,
+    /// A new member could neither read nor send.
+    #[error(
+        "the domain's sharing policy is `off`, which blocks members; the site can change it with `facteur domain set DOMAIN \
+         --sharing domain`"
+    )]
+    SharingOff,
+    /// The account and a member would be in different domains.
+    #[error(
+        "an account and its members must be in one domain; remove the members before it moves to another"
+    )]
+    CrossesDomain,
+    /// A restore would undo a removal.
+    #[error("this member was removed here; add them again with `facteur member add` if that was a mistake")]
+    WasRemoved,
+    /// The queue of a team address has the only copy of its mail, and that of an account can be emptied.
+    #[error(
+        "the team address still has mail to pass on; see `facteur queue list`, and try again when it has left"
+    )]
+    QueuedMail,
+}
+
+impl From<MembersError> for StoreError {
+    fn from(error: MembersError) -> Self {
+        Self::Rejected(error.into())
+    }
+}
