@@ -68,6 +68,28 @@ def test_aliases_and_teams_are_managed(admin: Visitor, server: Server, domain: s
     admin.sees("None.")
 
 
+def test_shared_accounts_are_managed(admin: Visitor, server: Server, domain: str, anna: str) -> None:
+    ben = server.add_account(f"ben@{domain}")
+
+    def members(account: str) -> list[str]:
+        return [member["address"] for member in server.call("GET", f"/accounts/{account}@{domain}/members")["items"]]
+
+    admin.press("Add shared account")
+    admin.answer("Add", {"Address": "support", "Members": "anna"})
+    admin.press("Add members")
+    admin.answer("Add", {"Members": ben})
+    admin.press(f"Remove {anna}")
+    admin.answer("Remove", about=anna)
+    admin.audit()
+    assert members("support") == [ben]
+    team = server.call("POST", "/teams", {"address": f"info@{domain}", "targets": [anna]})
+    admin.open(f"/teams/{team['id']}")
+    admin.press("Convert to shared account")
+    admin.answer("Convert", about=f"info@{domain}")
+    admin.sees("Sessions")
+    assert members("info") == [anna]
+
+
 def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Server, domain: str) -> None:
     # One more than a page of a removal. A ready hash saves the time of hashing.
     addresses = [f"user{number}@{domain}" for number in range(101)]

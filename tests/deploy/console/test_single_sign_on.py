@@ -121,6 +121,21 @@ def test_staff_who_have_been_away_make_no_lasting_change(
     assert suspended.ok and "facteur-ticket" not in suspended.headers
 
 
+def test_earlier_sign_on_of_staff_adds_no_member(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    server.token(domain, "site-admin", "--issuer", server.issuer, "--subject", f"early-{domain}")
+    server.call("POST", "/teams", {"address": f"info@{domain}", "targets": [anna]})
+    visitor.open("/tokens")
+    sign_on(visitor, f"early-{domain}")
+    visitor.sees("Issue token")
+    for method, path, body in [
+        ("POST", "/accounts", {"address": f"support@{domain}", "members": [anna]}),
+        ("PATCH", f"/accounts/{anna}/members", {"add": [f"ben@{domain}"]}),
+        ("POST", f"/teams/info@{domain}/convert", None),
+    ]:
+        refusal = server.with_ticket(visitor.ticket(), method, path, body)
+        assert (refusal.status_code, refusal.json()["code"]) == (403, "login_too_old")
+
+
 def test_browser_finds_the_endpoints_if_the_server_cannot(visitor: Visitor, server: Server, anna: str) -> None:
     # Chromium would not let a page from an intercepted response reach loopback.
     visitor.page.add_init_script(

@@ -13,6 +13,7 @@ const INVENTORY_LABELS = {
   urlauth_key: t`Message links`,
   identity: t`Sender identity`,
   queued_mail: t`Queued mail`,
+  member: t`Member`,
 };
 
 /** @param {Inventory} inventory */
@@ -28,7 +29,7 @@ function inventoryList({ items, omitted }) {
       ),
       aside(
         joined(
-          ["forward", "queued_mail"].includes(item.kind) ? serverDetail(item.detail) : item.detail,
+          ["forward", "queued_mail", "member"].includes(item.kind) ? serverDetail(item.detail) : item.detail,
           item.unknown_targets && t`It may also send to addresses that are not shown.`,
         ),
       ),
@@ -122,5 +123,10 @@ async function sessionsCard(account) {
 
 /** @param {Account} account */
 function accessTab(account) {
-  return loaded(sessionsCard(account), appPasswordsCard(account), may("support") && inventoryCard(account));
+  return loaded(
+    sessionsCard(account),
+    appPasswordsCard(account),
+    !isOwner() && membersCard(account),
+    may("support") && inventoryCard(account),
+  );
 }

@@ -117,6 +117,7 @@ async function accountsTab({ name, accounts }) {
   const ifEmpty = isRanked && accounts > SMALL_DOMAIN_MAX ? t`The last scan found no such account.` : t`No account matches.`;
   const actions = [
     Boolean(page?.items.length) && exportButton(file, path, ordered ? selected : {}, accountRecord),
+    may("provision") && button(t`Add shared account`, () => addSharedAccount(name)),
     may("provision") && button(t`Add account`, () => addAccount(name), "primary"),
   ];
   return card(

@@ -70,7 +70,10 @@ async function teamScreen(id) {
     titleBar(
       team.address,
       badge("", t`Team address`),
-      mayEdit && button(t`Remove team address`, () => removeTeam(team), "problem"),
+      mayEdit && [
+        button(t`Convert to shared account`, () => convertTeam(team)),
+        button(t`Remove team address`, () => removeTeam(team), "problem"),
+      ],
     ),
     team.from_source && notice("", t`The site's directory determines the members. Change them there.`),
     card(t`Members`, mayEdit && button(t`Add members`, () => addMembers(team)), members),

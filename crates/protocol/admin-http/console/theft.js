@@ -16,7 +16,7 @@ function knownInventory({ inventory }) {
 /** Returns whether an item passes mail on, or lets somebody read it. The forward has its own line. @param {InventoryItem} item */
 function letsMailOut({ kind, targets, unknown_targets }) {
   if (["active_script", "imapsieve_script", "identity"].includes(kind)) return targets.length > 0 || unknown_targets;
-  return ["app_password", "grant", "urlauth_key", "queued_mail"].includes(kind);
+  return ["app_password", "grant", "urlauth_key", "queued_mail", "member"].includes(kind);
 }
 
 /** @param {Account} account */

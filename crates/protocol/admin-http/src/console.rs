@@ -42,6 +42,7 @@ const SCRIPT: &str = concat!(
     include_str!("../console/lifecycle.js"),
     include_str!("../console/account.js"),
     include_str!("../console/user.js"),
+    include_str!("../console/members.js"),
     include_str!("../console/teams.js"),
     include_str!("../console/tokens.js"),
     include_str!("../console/lists.js"),
