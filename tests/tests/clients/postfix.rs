@@ -427,3 +427,42 @@ fn domain_from_the_api_receives_mail_at_once_and_forged_senders_are_refused() {
         assert!(refused.text().contains("<~* 553 5.7.1"), "{refused}");
     }
 }
+
+/// docs/operate/members.md.
+#[test]
+fn members_share_one_inbox_and_send_as_it() {
+    let Deployment { postfix, server, .. } = &Deployment::start();
+    let access = server.access();
+    let support = "support@example.org";
+    let members = ACCOUNTS.join(",");
+    server.admin_ok(&["account", "add", support, "--member", &members]);
+    let taken = swaks(postfix.smtp, "ada@example.net", support, &[]);
+    assert!(taken.status.success(), "{taken}");
+    let inbox = format!("\"Other Users/{support}/INBOX\"");
+    for member in ACCOUNTS {
+        let mut client = Imap::login_as(access, member);
+        wait::until("the shared message", || (client.count(&inbox) == 1).then_some(()));
+        assert_eq!(client.count("INBOX"), 0);
+    }
+
+    let answer = |member| {
+        let login = [
+            "--auth",
+            "PLAIN",
+            "--auth-user",
+            member,
+            "--auth-password",
+            PASSWORD,
+            "--tls",
+        ];
+        swaks(postfix.submission, support, ACCOUNTS[0], &login)
+    };
+    for member in ACCOUNTS {
+        let sent = answer(member);
+        assert!(sent.status.success(), "{sent}");
+    }
+    server.admin_ok(&["member", "remove", support, ACCOUNTS[1]]);
+    let refused = answer(ACCOUNTS[1]);
+    assert!(refused.text().contains("<~* 553 5.7.1"), "{refused}");
+    Imap::login_as(access, ACCOUNTS[1]).refused(format!("SELECT {inbox}"));
+}
