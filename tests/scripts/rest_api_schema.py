@@ -27,6 +27,10 @@ include-operation-id = "restore_account"
 parameters = { account = "back@example.com" }
 
 [[operations]]
+include-operation-id = "convert_team"
+parameters = { team = "help@example.com" }
+
+[[operations]]
 include-operation-id = "purge_account"
 parameters = { account = "gone@example.com" }
 """)
@@ -36,6 +40,7 @@ with_token("spare@example.com", "read-only")
 os.environ["PROTECTED"] = f"schemathesis ben@example.com {add(site, 'ben@example.com')['id']}"
 site(204, "PUT /accounts/ben@example.com/vacation", {"text": "I am away."})
 add(site, "cleo@example.com")
+site(201, "POST /teams", {"address": "help@example.com", "targets": ["cleo@example.com"]})
 for address in ("back@example.com", "gone@example.com"):
     site(204, f"DELETE /accounts/{add(site, address)['id']}")
 command = [Path(sys.executable).with_name("schemathesis"), "run", f"{URL}/v1/openapi.json", "--tls-verify", AUTHORITY]
