@@ -48,7 +48,7 @@ impl EmailService {
                 let arrivals: u64 = mailboxes
                     .iter()
                     .filter_map(|mailbox| mailbox.uid_next)
-                    .map(|uid| u64::from(uid.get()))
+                    .map(|uid| u64::from(uid.get() - 1))
                     .sum();
                 let states = provisional_states(modseq.0, arrivals);
                 Ok((messages >= MANY_EMAILS).then(|| Snapshot {
@@ -90,7 +90,7 @@ impl EmailService {
             if scope.shows_messages(mailbox.id) {
                 (mailbox.uid_validity, mailbox.highest_modseq).hash(&mut visible);
                 messages += mailbox.messages as usize;
-                arrivals += mailbox.uid_next.map_or(0, |uid| u64::from(uid.get()));
+                arrivals += mailbox.uid_next.map_or(0, |uid| u64::from(uid.get() - 1));
             }
         }
         Ok((messages >= MANY_EMAILS).then(|| Snapshot {

@@ -117,8 +117,9 @@ impl View {
             .mailboxes
             .iter()
             .filter(|(id, _)| shared.scope.shows_messages(**id));
+        // A new mailbox adds nothing.
         let next_uids = readable.filter_map(|(_, entry)| entry.stored.uid_next);
-        self.header.states.delivery = State(next_uids.map(|uid| u64::from(uid.get())).sum());
+        self.header.states.delivery = State(next_uids.map(|uid| u64::from(uid.get() - 1)).sum());
         self.shared = Some(shared);
     }
 

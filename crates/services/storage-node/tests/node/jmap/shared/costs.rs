@@ -8,7 +8,7 @@ use super::super::{Site, User, text};
 use super::Events;
 use crate::sharing_fixture::ADA;
 use crate::slots_fixture::until;
-use crate::support::PASSWORD;
+use crate::support::{DEMO, PASSWORD};
 
 /// Creates a user who may read `Junk`, and returns them once their session has its owner.
 async fn add_reader(site: &mut Site, address: &str) -> User {
@@ -118,7 +118,10 @@ async fn idle_reader_loads_no_view_and_hears_only_of_visible_changes() {
 
 /// Returns a server whose owner has 1,100 different Emails in `Junk`, a reader of that mailbox, and the owner's ID.
 async fn with_large_share() -> (Site, User, String) {
-    let mut site = Site::new(1).await;
+    let mut site = Site::adjusted(1, false, |world| {
+        world.machine_mut("node-1").options.node.email_views_bytes_max = 16 << 20;
+    })
+    .await;
     for batch in 0..11 {
         let messages = (0..100).map(|number| {
             let message = format!("Subject: {number}\r\nReferences: <{batch}@example.org>\r\n\r\n");
@@ -219,7 +222,7 @@ async fn reader_of_everything_is_told_what_the_owner_is_told_and_loads_as_little
         let name = text(&mailbox["name"]).replace("Inbox", "INBOX");
         site.imap.ok(&format!("SETACL {name} {ADA} lrswipkxte")).await;
     }
-    let mut owner = Watcher::new(User::start(&site.world), &account).await;
+    let mut owner = Watcher::new(User::named(&site.world, DEMO, PASSWORD), &account).await;
     let mut reader = Watcher::new(reader, &account).await;
     let before = view_loads(&site.world);
     let message = "Subject: plan\r\nReferences: <plan@example.org>\r\n\r\n";
@@ -238,7 +241,14 @@ async fn reader_of_everything_is_told_what_the_owner_is_told_and_loads_as_little
         "CREATE Junk/Four",
     ] {
         site.imap.ok(command).await;
-        let expected = owner.observe(&account).await;
+        let mut expected = owner.observe(&account).await;
+        // A reader's state of deliveries counts the UIDs that the visible mailboxes have assigned.
+        if ["COPY", "MOVE", "DELETE"]
+            .iter()
+            .any(|name| command.starts_with(name))
+        {
+            expected[0][3] = true.into();
+        }
         assert_eq!(reader.observe(&account).await, expected, "{command}");
         assert_eq!(view_loads(&site.world), before, "{command}");
     }
