@@ -241,8 +241,8 @@ impl GrantChange {
     }
 }
 
-/// Returns a user's effective rights: the `derived` ones of a member, and those granted to them, their domain or `anyone`, minus
-/// those denied to any of these.
+/// Returns a user's effective rights: those granted to them, their domain or `anyone`, minus those denied to any of these, and
+/// the `derived` ones of a member. No entry denies the latter: a restore or an undelete would lose it, and so open the mailbox.
 #[must_use]
 pub fn rights_of(derived: Rights, grants: &[Grant], user: &Visitor) -> Rights {
     let own = grants.iter().filter(|grant| match &grant.to {
@@ -250,10 +250,10 @@ pub fn rights_of(derived: Rights, grants: &[Grant], user: &Visitor) -> Rights {
         Grantee::Domain(domain) => user.party.domain.as_ref() == Some(domain),
         Grantee::Account { account, .. } => *account == user.account,
     });
-    let (rights, denied) = own.fold((derived, Rights::NONE), |(rights, denied), grant| {
+    let (rights, denied) = own.fold((Rights::NONE, Rights::NONE), |(rights, denied), grant| {
         (rights.with(grant.rights), denied.with(grant.denied))
     });
-    rights.without(denied)
+    rights.without(denied).with(derived)
 }
 
 /// Notifies an account whether another account shares mailboxes with it.

@@ -29,6 +29,12 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     let mailbox = mailbox.ok_or(Rejection::NoSuchMailbox)?;
     virtual_mailbox::check_real(work, mailbox)?;
     let account = change.to.account();
+    // It would look as if it hid the mailbox.
+    if let Some(account) = account.filter(|_| change.denied && change.added != Rights::NONE)
+        && crate::read::members(work.stored())?.contains_key(&account)
+    {
+        return Err(Rejection::NotPermitted.into());
+    }
     let mut grants = stored(work, mailbox)?;
     let count = grants.len();
     let former = grants.iter().filter(|grant| is_stale(&grant.to, &change.to));

@@ -93,7 +93,7 @@ impl Fixture {
 }
 
 #[test]
-fn member_has_rights_in_every_mailbox_and_acls_add_or_deny() {
+fn member_has_rights_in_every_mailbox_and_acls_only_add() {
     let mut fixture = Fixture::with_member();
     let member = colleague(0);
     fixture.create("Later").expect("created");
@@ -109,13 +109,14 @@ fn member_has_rights_in_every_mailbox_and_acls_add_or_deny() {
     fixture
         .run(grant(0, "Sent", false, Rights::ADMINISTER))
         .expect("granted");
-    fixture.run(grant(0, "INBOX", true, Rights::ALL)).expect("denied");
     assert_eq!(fixture.rights_of(&member, "Sent"), Rights::ALL);
-    assert_eq!(fixture.visible_to(&member), ["Sent", "Later"]);
     assert_eq!(
-        read::rights_above(&fixture.rows, &member, &name("INBOX/a")),
-        Ok(Rights::NONE)
+        fixture.run(grant(0, "INBOX", true, Rights::ALL)),
+        Err(Rejection::NotPermitted)
     );
+    fixture.run(grant(1, "INBOX", true, Rights::ALL)).expect("denied");
+    fixture.run(change(users([1]), users([]))).expect("added");
+    assert_eq!(fixture.visible_to(&colleague(1)), ["INBOX", "Sent", "Later"]);
     assert_eq!(
         read::has_rights_in_any_mailbox(&fixture.rows, &member, Rights::INSERT),
         Ok(true)
