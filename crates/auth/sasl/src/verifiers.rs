@@ -203,6 +203,7 @@ impl Verifiers {
         let mut reader = Reader::new(&record.0);
         match reader.u8() {
             None | Some(AT_SOURCE) => return Ok(Self::default()),
+            Some(_) if *record == Credentials::NO_LOGIN => return Ok(Self::default()),
             Some(VERSION | LATER_VERSION) => {}
             Some(version) => return Err(AuthError::UnknownVerifiersVersion(version)),
         }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use mailstore::account::Account;
+use mailstore::account::{Account, Credentials};
 use opentelemetry::metrics::Meter;
 use sasl::{
     AuthError, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts, Verifiers,
@@ -157,7 +157,11 @@ impl IdentitySource for IdentitySources {
     ) -> Result<Option<KnownUser>, AuthError> {
         for ranked in &self.ranked {
             let known = match ranked {
-                ChainEntry::Accounts => StoredAccounts.look_up(query, account).await?.filter(has_password),
+                ChainEntry::Accounts => {
+                    let has_no_login = account.is_some_and(|own| own.credentials == Credentials::NO_LOGIN);
+                    let stored = StoredAccounts.look_up(query, account).await?;
+                    stored.filter(|user| has_no_login || has_password(user))
+                }
                 ChainEntry::Other(client) => self.find(client, query).await?,
             };
             if known.is_some() {
@@ -191,7 +195,7 @@ impl IdentitySource for IdentitySources {
 #[cfg(test)]
 mod tests {
     use mailstore::AccountId;
-    use mailstore::account::{AccountState, Credentials, QuotaLimits, QuotaUsage};
+    use mailstore::account::{AccountState, QuotaLimits, QuotaUsage};
     use mailstore::ids::{ModSeq, UidValidity};
     use mailstore::time::Timestamp;
 
@@ -303,6 +307,11 @@ mod tests {
         let own = account(Verifiers::import(HASH).expect("a hash").encode());
         assert_eq!(
             known(&sources, Some(&own)).await.expect("an answer"),
+            Some(String::new())
+        );
+        let shared = account(Credentials::NO_LOGIN);
+        assert_eq!(
+            known(&sources, Some(&shared)).await.expect("an answer"),
             Some(String::new())
         );
         assert_eq!(script.lookups(), 0);

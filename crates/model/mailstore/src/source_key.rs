@@ -43,7 +43,11 @@ impl Credentials {
     /// The first byte of the credentials of an account whose password an identity source checks.
     pub const AT_SOURCE: u8 = 230;
 
-    /// Returns such credentials. Versions below feature level 8 ignore the key.
+    /// The credentials of an account that exists for its members. Unlike the empty ones, they let no identity source claim it. From
+    /// feature level 16 on.
+    pub const NO_LOGIN: Self = Self(Bytes::from_static(&[229]));
+
+    /// Returns the credentials that begin with [`AT_SOURCE`](Self::AT_SOURCE). Versions below feature level 8 ignore the key.
     #[must_use]
     pub fn at_source(key: Option<&SourceKey>) -> Self {
         let key = key.map_or("", |key| key.0.as_str());

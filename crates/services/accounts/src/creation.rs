@@ -62,7 +62,7 @@ impl AccountRouter {
                     added: self.bind_members(&address, &addresses).await?,
                     removed: Members::new(),
                 }));
-                Credentials::default()
+                Credentials::NO_LOGIN
             }
         };
         self.claim_domain(&address).await?;
@@ -70,11 +70,12 @@ impl AccountRouter {
             Some(limits) => limits,
             None => self.default_limits(&address).await?,
         };
-        // A user who was served by a default backend before the account existed stays there until cutover.
+        // A user who was served by a default backend before the account existed stays there until cutover. Members read here.
         let backend = self
             .backends()
             .default_backends
             .of(&address)
+            .filter(|_| credentials != Credentials::NO_LOGIN)
             .map(passthrough_command);
         first.extend(backend);
         let new = NewAccount {

@@ -8,7 +8,7 @@ use mailstore::command::AccountCommand;
 use mailstore::domain::{DomainName, Member, MemberCheck};
 use mailstore::forwarding::ForwardingError;
 use mailstore::limits::MEMBERS_MAX;
-use mailstore::members::{Conversion, MemberEntry, Members, MembersCommand, MembersError};
+use mailstore::members::{Conversion, MemberEntry, MemberState, Members, MembersCommand, MembersError};
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::support::NOT_FINALIZED;
@@ -49,10 +49,10 @@ impl AccountRouter {
         if owner.is_team() {
             return Err(ForwardingError::IsTeam.into());
         }
-        let change = MembersCommand::Change {
-            added: self.bind_members(&owner.address, added).await?,
-            removed: self.leaving_members(owner.id, removed).await?,
-        };
+        let added = self.bind_members(&owner.address, added).await?;
+        let mut removed = self.leaving_members(owner.id, removed).await?;
+        removed.extend(self.displaced_members(owner.id, &added).await?);
+        let change = MembersCommand::Change { added, removed };
         self.propose_account(owner.id, AccountCommand::Members(change))
             .await
             .map(drop)
@@ -101,6 +101,19 @@ impl AccountRouter {
                  external ones"
             ))),
         }
+    }
+
+    /// Returns the blocked and removed members who are listed under the address of a new one. A removal could not tell them apart.
+    async fn displaced_members(&self, owner: AccountId, added: &Members) -> Result<Members, StoreError> {
+        if added.is_empty() {
+            return Ok(Members::new());
+        }
+        let is_displaced = |entry: &MemberEntry| {
+            matches!(entry.state, MemberState::Blocked | MemberState::Removed)
+                && added.values().any(|address| *address == entry.address)
+        };
+        let displaced = self.member_entries(owner).await?.into_iter().filter(is_displaced);
+        Ok(displaced.map(|entry| (entry.account, entry.address)).collect())
     }
 
     /// Returns the members who are listed under these addresses, or else have them. The former needs no answer from their groups.

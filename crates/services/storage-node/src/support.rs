@@ -76,7 +76,8 @@ impl NodeSupport for Node {
 
     async fn inventory(&self, account: AccountId) -> Result<Inventory, StoreError> {
         let stored = self.store.read_messages(account, u64::MAX, |rows| {
-            let has_credentials = tables::account(rows)?.credentials != Credentials::default();
+            let credentials = tables::account(rows)?.credentials;
+            let has_credentials = ![Credentials::default(), Credentials::NO_LOGIN].contains(&credentials);
             let inventory = read::inventory(rows)?;
             Ok(Inventory {
                 has_no_password: !has_credentials && !inventory.has_external_password,

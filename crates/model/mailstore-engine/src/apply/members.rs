@@ -4,6 +4,7 @@ use super::workspace::{WorkEvent, Workspace};
 use super::{Abort, forwarding, mailbox, rights};
 use crate::layout::key;
 use crate::read;
+use mailstore::account::Credentials;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::domain::DomainName;
@@ -113,6 +114,7 @@ fn convert(work: &mut Workspace<'_>, conversion: &Conversion) -> Result<(), Abor
     }
     let profile = &mut work.profile;
     profile.limits = conversion.limits;
+    profile.credentials = Credentials::NO_LOGIN;
     // A delivery that was decided for the team address would store no copy here. As after securing, its guard now fails.
     profile.credentials_version = profile.credentials_version.saturating_add(1);
     profile.safeguards.secured_version = profile.credentials_version;

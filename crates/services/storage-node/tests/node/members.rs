@@ -6,6 +6,7 @@ use accounts::AccountRouter;
 use mailstore::StoreError;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
+use mailstore::backend::{BackendServer, DefaultBackends};
 use mailstore::domain::DomainError;
 use mailstore::forwarding::TargetChange;
 use mailstore::members::MembersError;
@@ -334,4 +335,37 @@ async fn refused_conversion_leaves_the_team_address() {
     office.wait(2 * HOUR).await;
     assert_eq!(office.served(router.team_convert(&info)).await, Ok(()));
     assert_eq!(office.stored(&[INFO, ANNA]).await, [0, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_holder_of_an_address_replaces_its_removed_member_in_the_list() {
+    with_support(async |office| {
+        let router = &office.router;
+        let removed = router
+            .account_remove(&by_address(BEN), Some(Duration::ZERO))
+            .await;
+        removed.expect("removed");
+        office.world.add_account(BEN, PASSWORD).await.expect("an account");
+        change_members(router, SUPPORT, &[BEN], &[]).await;
+        assert_eq!(
+            members_of(router, SUPPORT).await,
+            [format!("{ANNA} active"), format!("{BEN} active")]
+        );
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_account_is_served_here_during_a_migration() {
+    let office = Office::new().await;
+    let old = BackendServer::parse("old.example").expect("a server");
+    let backends = DefaultBackends::new([("*".to_owned(), old)]);
+    let router = office
+        .router
+        .clone()
+        .map_router(|router| router.with_default_backends(backends));
+    let added = router.shared_account_add(shared_account(SUPPORT, &[ANNA]));
+    office.served(added).await.expect("an account");
+    let recipient = office.served(crate::delivery::resolve(&router, SUPPORT)).await;
+    assert_eq!(recipient.map(|recipient| recipient.backend), Ok(None));
 }

@@ -212,6 +212,11 @@ fn conversion_needs_the_same_targets_and_fails_a_delivery_that_was_decided_befor
         .expect("an account");
     assert_eq!(fixture.run(convert(targets)), Ok(Reply::Done));
     assert_eq!(fixture.visible_to(&colleague(0)), ["INBOX", "Sent", "Trash"]);
+    let converted = read::account(&fixture.rows).expect("intact rows");
+    assert_eq!(
+        converted.map(|account| account.credentials),
+        Some(Credentials::NO_LOGIN)
+    );
     assert_eq!(read::forwarding(&fixture.rows), Ok(Default::default()));
     assert_eq!(fixture.run(make_team), Err(ForwardingError::NotTeam.into()));
 

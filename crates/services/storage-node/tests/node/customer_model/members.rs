@@ -146,10 +146,13 @@ impl Model<'_> {
         }
         let customer = self.site.admin(AdminRole::DomainAdmin, &[own]);
         let members = if kind < 18 {
+            let listed = customer.member_list(account).await?.into_iter();
+            let namesakes = listed.filter(|entry| entry.address == named[0]);
+            let namesakes: BTreeSet<_> = namesakes.map(|entry| entry.account).collect();
             customer.member_change(account, named, Vec::new()).await?;
             assert!(other.domain == own && !self.closed.contains(own));
             let member = self.holder(&other).expect("an account");
-            &self.people[&id].members | &BTreeSet::from([member])
+            &(&self.people[&id].members - &namesakes) | &BTreeSet::from([member])
         } else {
             let Some(first) = customer.member_list(account).await?.into_iter().next() else {
                 return Ok(());
