@@ -31,6 +31,8 @@ const RETRY_PAUSE: std::ops::Range<f64> = 1.0..3.0;
 const CAPACITY_CLIENTS: [usize; 7] = [16, 32, 64, 128, 256, 512, 1024];
 /// A smaller gain from twice as many clients counts as none.
 const GAIN_MIN: f64 = 1.05;
+/// One step without a gain may be noise.
+const FLAT_STEPS: usize = 2;
 
 /// One client's attempts to check its mail, until one succeeds. The end of the benchmark may leave none.
 pub(super) struct Visit {
@@ -77,6 +79,7 @@ impl Crowd {
         let served = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         let mut best = (0.0, 0);
+        let mut flat_steps = 0;
         for clients in CAPACITY_CLIENTS {
             for number in running.len()..clients {
                 running.spawn(self.clone().check_without_pause(number, Arc::clone(&served)));
@@ -89,11 +92,15 @@ impl Crowd {
             if rate == 0.0 && best.1 == 0 {
                 return Err("no check succeeded; raise --millicores".to_owned());
             }
-            let has_gained = rate >= best.0 * GAIN_MIN;
+            flat_steps = if rate >= best.0 * GAIN_MIN {
+                0
+            } else {
+                flat_steps + 1
+            };
             if rate > best.0 {
                 best = (rate, clients);
             }
-            if !has_gained {
+            if flat_steps == FLAT_STEPS {
                 return Ok(best);
             }
         }
