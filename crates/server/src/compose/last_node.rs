@@ -18,6 +18,10 @@ use super::static_topology::StaticTopology;
 use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 use crate::machine::Machine;
 
+/// What to do if a salvage cannot build its tables.
+const SALVAGE_REMEDY: &str = "a salvage needs intact snapshots. If this node still starts, use `facteur export`; otherwise salvage another \
+    node, or restore a backup";
+
 /// Returns settings for a storage-only node without peers.
 pub fn alone(mut settings: Settings) -> Settings {
     settings.server.roles = vec![Role::Storage];
@@ -75,15 +79,13 @@ pub fn start<'a>(
             ));
         }
         let takeover = Takeover::after(own.max(witnessed.takeover.0), Machine.now());
-        let gaps = storage.replicas.drop_other_voters(policy, takeover).await;
-        let gaps = or_exit_on_start_error(gaps, "cannot start");
-        let gaps = gaps.map_err(|failure| match failure.exit() {
-            Exit::Software if is_copy => failure.advise(
-                "a salvage needs intact snapshots. If this node still starts, use `facteur export`; otherwise salvage another node, or restore a backup",
-            ),
+        let advise = |failure: Failure| match failure.exit() {
+            Exit::Software if is_copy => failure.advise(SALVAGE_REMEDY),
             _ => with_remedy(failure, &storage.replicas),
-        })?;
-        Storage::start_replicas(&storage.replicas).await?;
+        };
+        let gaps = storage.replicas.drop_other_voters(policy, takeover).await;
+        let gaps = or_exit_on_start_error(gaps, "cannot start").map_err(advise)?;
+        or_exit_on_start_error(storage.replicas.start_all().await, "cannot start").map_err(advise)?;
         Ok((storage, gaps, takeover))
     })
 }
