@@ -27,7 +27,8 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     (
         "Manage accounts and addresses",
         &[
-            "account", "domain", "alias", "team", "address", "quota", "forward", "vacation", "sieve", "token",
+            "account", "domain", "alias", "team", "member", "address", "quota", "forward", "vacation",
+            "sieve", "token",
         ],
     ),
     (
