@@ -81,6 +81,7 @@ def test_notice_of_a_new_app_password_is_in_french_and_names_the_provider(
     visitor: Visitor, server: Server, anna: str
 ) -> None:
     visitor.log_in_user(anna)
+    visitor.task("Configurer un appareil")
     visitor.press("Ajouter un mot de passe d\u2019application")
     visitor.dialog.get_by_label("Nom", exact=True).fill("tablette")
     visitor.page.keyboard.press("Enter")

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import requests
 from monitoring.demo import wait_until
 from playwright.sync_api import Route, expect
 
@@ -36,8 +37,7 @@ def federated(facteur: Path, users_file: Path) -> Iterator[Server]:
         yield own
 
 
-def test_ticket_ends_with_the_password_in_the_source(visitor: Visitor, federated: Server, users_file: Path) -> None:
-    """Case 289."""
+def test_new_password_in_the_source_stops_changes(visitor: Visitor, federated: Server, users_file: Path) -> None:
     visitor.origin = federated.origin
     for password, next_users in (("first secret", f"{KIM}:{{PLAIN}}the second secret\n"), ("the second secret", "")):
         visitor.log_in_user(KIM, password)
@@ -49,8 +49,38 @@ def test_ticket_ends_with_the_password_in_the_source(visitor: Visitor, federated
 
         assert change() == 204
         users_file.write_text(next_users + "other@example.org:{PLAIN}other\n")
-        wait_until(lambda: change() == 401, 30, "the server has read the file")
-        assert federated.with_ticket(visitor.ticket(), "POST", "/me/app-passwords", {"name": "x"}).status_code == 401
+        wait_until(lambda: change() == 403, 30, "the server has read the file")
+        assert federated.with_ticket(visitor.ticket(), "POST", "/me/app-passwords", {"name": "x"}).status_code == 403
+        assert federated.with_ticket(visitor.ticket(), "GET", "/me").ok
+
+
+def test_securing_asks_for_the_new_password_in_the_source(
+    visitor: Visitor, federated: Server, users_file: Path
+) -> None:
+    def set_password(password: str) -> None:
+        users_file.write_text(f"{user}:{{PLAIN}}{password}\n")
+
+        def is_known() -> bool:
+            return requests.get(
+                f"{federated.origin}/v1/me", auth=(user, password), verify=federated.trusted, timeout=60
+            ).ok
+
+        wait_until(is_known, 30, "the server has read the file")
+
+    user = "lea@example.org"
+    visitor.origin = federated.origin
+    set_password("a stolen secret")
+    visitor.log_in_user(user, "a stolen secret")
+    assert federated.with_ticket(visitor.ticket(), "POST", "/me/app-passwords", {"name": "thief"}).ok
+    visitor.follow("Somebody is using my account")
+    visitor.press("Secure my account")
+    set_password("a fresh and longer secret")
+    visitor.dialog.get_by_role("button", name="Secure my account").click()
+    question = visitor.page.get_by_role("dialog", name="Confirm that it is you")
+    question.get_by_label("Password").fill("a fresh and longer secret")
+    visitor.page.keyboard.press("Enter")
+    expect(visitor.page.get_by_role("dialog").last).to_contain_text("Your account is secured")
+    assert federated.call("GET", f"/accounts/{user}/app-passwords")["items"] == []
 
 
 def test_account_with_only_single_sign_on_is_secured_without_a_password(visitor: Visitor, federated: Server) -> None:
