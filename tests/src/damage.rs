@@ -92,3 +92,16 @@ pub fn truncate(file: &Path, length: u64) {
     let handle = File::options().write(true).open(file).expect("a writable file");
     handle.set_len(length).expect("the truncation succeeds");
 }
+
+/// Makes sled's markers in a data directory those of an earlier boot, as after a real power cut. Otherwise the start would trust its tables.
+///
+/// # Panics
+/// If a marker cannot be replaced.
+pub fn change_boot_id(data: &Path) {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("the boot ID");
+    let markers = files(&data.join("tables")).into_iter();
+    for marker in markers.filter(|file| file.ends_with("marker")) {
+        let text = fs::read_to_string(&marker).expect("a marker");
+        fs::write(&marker, text.replace(boot.trim(), "earlier-boot")).expect("a writable marker");
+    }
+}

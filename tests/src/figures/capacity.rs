@@ -251,7 +251,7 @@ impl Benchmark<'_> {
                 self.disk.cut_power();
                 self.server.kill();
                 self.disk.power_up();
-                change_boot_id(&self.server.data());
+                crate::damage::change_boot_id(&self.server.data());
                 self.disk.evict_image();
             }
             Outage::TablesDeleted => {
@@ -307,16 +307,6 @@ impl Benchmark<'_> {
             value: value.to_owned(),
             aim: "",
         });
-    }
-}
-
-/// Makes sled's markers those of an earlier boot, as after a real power cut. Otherwise the start would trust its tables.
-fn change_boot_id(data: &Path) {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("the boot ID");
-    let markers = crate::damage::files(&data.join("tables")).into_iter();
-    for marker in markers.filter(|file| file.ends_with("marker")) {
-        let text = fs::read_to_string(&marker).expect("a marker");
-        fs::write(&marker, text.replace(boot.trim(), "earlier-boot")).expect("a writable marker");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cluster_tests::damage::{files, flip};
+use cluster_tests::damage::{change_boot_id, files, flip};
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, bulk, mail, wait, watch};
 
 const KEPT: &str = "keeping the old tables";
@@ -167,17 +167,42 @@ fn new_data_key_waits_for_an_intact_snapshot() {
 }
 
 #[test]
-fn salvage_of_a_damaged_snapshot_names_a_remedy_that_works() {
+fn power_cut_deletes_no_tables_that_cannot_be_rebuilt() {
+    let mut server = with_snapshot(on("sled"));
+    server.kill();
+    change_boot_id(&server.data());
+    let tables = files(&server.data().join("tables"));
+    let pack = snapshot_files(&server, "pack-").pop().expect("a pack");
+    let intact = std::fs::read(&pack).expect("readable");
+    flip(&pack);
+    let refusal = server.try_restart().expect_err("a refused start");
+    assert!(refusal.contains("nothing was deleted"), "{refusal}");
+    assert_eq!(files(&server.data().join("tables")), tables);
+
+    std::fs::write(&pack, intact).expect("written");
+    server.restart();
+    assert_has_mail(&server);
+    assert!(server.has_logged(&[LOADED]));
+}
+
+#[test]
+fn salvage_leaves_out_only_the_group_with_a_damaged_snapshot() {
     let scratch = Scratch::new();
-    let mut server = with_snapshot(on("fjall"));
+    let mut server = with_snapshot(on("fjall").set("storage", "groups", "2"));
+    let addresses: Vec<_> = (0..20)
+        .map(|number| format!("user{number}@example.org"))
+        .collect();
+    for address in &addresses {
+        server.add_account(address, "a long password", &[]);
+    }
     server.stop();
     damage_pack(&server);
-    let ended = server.administer(&["salvage", "--to", &scratch.join("out").to_string_lossy()], "");
-    assert_eq!(ended.status.code(), Some(70), "{ended}");
-    assert!(
-        ended.errors.contains("use `facteur export`") && !ended.errors.contains("salvage --to"),
-        "{ended}"
-    );
+    let out = scratch.join("out");
+    let ended = server.administer(&["salvage", "--to", &out.to_string_lossy()], "");
+    assert_eq!(ended.status.code(), Some(65), "{ended}");
+    assert_eq!(ended.errors.matches("use `facteur export`").count(), 1, "{ended}");
+    let written = addresses.iter().filter(|address| out.join(address).is_dir());
+    assert!((1..addresses.len()).contains(&written.count()), "{ended}");
     server.restart();
     assert_has_mail(&server);
 }

@@ -137,9 +137,16 @@ async fn write_all(
 ) -> Result<Summary, Failure> {
     let witnessed = Default::default();
     let this = placement.this;
-    let (storage, gaps, _) =
+    let (storage, losses, _) =
         last_node::start(context, placement, consensus::GapPolicy::Skip, &witnessed).await?;
     let mut summary = Summary::new(salvage.output, salvage.dry_run);
+    for (group, error) in &losses.unreadable {
+        // The topology's group has no mail.
+        if *group != replicas::TOPOLOGY {
+            let cause = format!("{error}; {}", last_node::SALVAGE_REMEDY);
+            summary.add_failed_group(*group, &io::Error::other(cause));
+        }
+    }
     for group in storage.node.groups() {
         // After a switchover, the bodies that a standby lacks are in the surviving site.
         let is_standby = context.known.get().is_some_and(|known| {
@@ -149,7 +156,7 @@ async fn write_all(
                 .is_some_and(|group| group.standby_on(this).is_some())
         });
         let mut to = salvage.to.clone();
-        if let Some(gap) = gaps.get(&group) {
+        if let Some(gap) = losses.gaps.get(&group) {
             to.push(format!("{INCOMPLETE}{}", context.name.as_str()));
             let cause = format!(
                 "{gap}; the rest goes to {}, which a salvage of another node does not complete. If the machine has \
@@ -163,7 +170,7 @@ async fn write_all(
             group,
             is_standby,
             &to,
-            gaps.get(&group),
+            losses.gaps.get(&group),
             salvage,
             &mut summary,
         )

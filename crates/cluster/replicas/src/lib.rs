@@ -30,10 +30,10 @@ pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
 pub use pool::{Pool, independently};
 pub use replicas::{
-    Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks,
-    Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext,
-    Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership, is_announcement_of,
-    overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
+    Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, Losses, NodeAddress, PeerLink,
+    PeerLinks, Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas,
+    ReplicasContext, Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership,
+    is_announcement_of, overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use rounds::GroupFailures;

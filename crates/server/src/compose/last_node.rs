@@ -1,14 +1,12 @@
 //! Runs the last surviving storage node offline, for `facteur recover`.
 
-use std::collections::BTreeMap;
-
-use consensus::{GapPolicy, LogGap};
+use consensus::GapPolicy;
 use data_dir::DataDir;
 use data_dir::disk_identity;
 use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
-use mailstore::{GroupId, Takeover};
-use replicas::{Environment, Placement};
+use mailstore::Takeover;
+use replicas::{Environment, Losses, Placement};
 use settings::{Role, Settings};
 
 use super::ProcessContext;
@@ -19,8 +17,8 @@ use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 use crate::machine::Machine;
 
 /// What to do if a salvage cannot build its tables.
-const SALVAGE_REMEDY: &str = "a salvage needs intact snapshots. If this node still starts, use `facteur export`; otherwise salvage another \
-    node, or restore a backup";
+pub const SALVAGE_REMEDY: &str =
+    "if this node still starts, use `facteur export`; otherwise salvage another node, or restore a backup";
 
 /// Returns settings for a storage-only node without peers.
 pub fn alone(mut settings: Settings) -> Settings {
@@ -48,9 +46,6 @@ pub fn placement(data: &DataDir, configured: &Settings) -> Result<Placement, Fai
     kept.ok_or_else(|| Failure::new(Exit::Data, "no storage node has run in this data directory"))
 }
 
-/// The entries that each group has lost.
-pub type Gaps = BTreeMap<GroupId, LogGap>;
-
 /// Starts each local replica as the only voter of its group, keeping its whole log. Also returns the takeover number, which is above
 /// any that the witnesses know.
 ///
@@ -62,7 +57,7 @@ pub fn start<'a>(
     placement: Placement,
     policy: GapPolicy,
     witnessed: &'a Witnessed,
-) -> LocalBoxFuture<'a, Result<(Storage, Gaps, Takeover), Failure>> {
+) -> LocalBoxFuture<'a, Result<(Storage, Losses, Takeover), Failure>> {
     Box::pin(async move {
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));
@@ -83,9 +78,10 @@ pub fn start<'a>(
             Exit::Software if is_copy => failure.advise(SALVAGE_REMEDY),
             _ => with_remedy(failure, &storage.replicas),
         };
-        let gaps = storage.replicas.drop_other_voters(policy, takeover).await;
-        let gaps = or_exit_on_start_error(gaps, "cannot start").map_err(advise)?;
-        or_exit_on_start_error(storage.replicas.start_all().await, "cannot start").map_err(advise)?;
-        Ok((storage, gaps, takeover))
+        let losses = storage.replicas.drop_other_voters(policy, takeover).await;
+        let mut losses = or_exit_on_start_error(losses, "cannot start").map_err(advise)?;
+        let started = storage.replicas.start_readable(policy, &mut losses).await;
+        or_exit_on_start_error(started, "cannot start").map_err(advise)?;
+        Ok((storage, losses, takeover))
     })
 }

@@ -92,7 +92,7 @@ impl Storage {
         let reserve_of = |part| Reserve::for_content(reserves.of(&disk_path(part)));
         let log = Arc::new(open_log(context, reserve_of("log"))?);
         let (blobs, opened) = open_blobs(context, reserve_of("blobs"), accepts_missing_segments)?;
-        let tables = tables::open(context, &log)?;
+        let tables = tables::open(context, &log, &assigned)?;
         let peers = Peers::new(Arc::new(GrpcLinks::new(connections::dial_storage(context)?)));
         let placement = ReplicaPlacement::new(peers.clone());
         let content = stored_content(context, &blobs, &placement, reserves.clone());

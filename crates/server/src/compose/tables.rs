@@ -14,6 +14,7 @@ use kv::{
     RebuildReason, ShardState, SledEngine,
 };
 use log_lines::with_causes;
+use replicas::Placement;
 use settings::TableEngine;
 use wal::Log;
 
@@ -28,6 +29,9 @@ pub(super) const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 const FLUSH_SPACE_BYTES: u64 = 4 * 1024 * 1024;
 /// A report that cannot measure the tables in this time leaves their size out.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Fails if tables that are about to be discarded could not be rebuilt.
+type RebuildCheck<'a> = dyn Fn() -> Result<(), Failure> + 'a;
 
 /// The open tables.
 #[derive(Clone)]
@@ -59,12 +63,13 @@ impl Tables {
     }
 }
 
-/// Opens the tables. Damaged ones are discarded, and so are those of another engine, key or shard count if all snapshots are intact.
+/// Opens the tables. Damaged ones are discarded. Those of another engine, key or shard count, and sled's after a power cut, are discarded
+/// only if the snapshots are intact.
 ///
 /// # Errors
 ///
 /// Fails if even empty tables cannot be created, or if the old ones can neither be read nor rebuilt.
-pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failure> {
+pub(super) fn open(context: &ProcessContext, log: &Log, placement: &Placement) -> Result<Tables, Failure> {
     let settings = &context.settings;
     let setting = format!("settings: `{}`", settings.written_key("storage.kv_shards"));
     let shards = options::partitions(settings).or_exit(Exit::Config, setting)?;
@@ -92,8 +97,14 @@ pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failur
     let mut format = TableFormat { layout, key };
     let mut damaged_snapshots = Vec::new();
     if let Some(stored) = stored.filter(|stored| *stored != format) {
-        damaged_snapshots = verify_snapshots(context, log);
-        if !damaged_snapshots.is_empty() {
+        tracing::info!(
+            "the tables have another engine, data key or number of shards; verifying the snapshots before a rebuild"
+        );
+        let replicas = log.groups().into_iter().map(|logged| ReplicaId(logged.0));
+        damaged_snapshots = with_damaged_snapshot(context, log, replicas);
+        if damaged_snapshots.is_empty() {
+            tracing::info!(old = %stored, new = %format, "the snapshots are intact; rebuilding the tables from them and the log");
+        } else {
             tracing::warn!(
                 kept = %stored,
                 configured = %format,
@@ -102,19 +113,31 @@ pub(super) fn open(context: &ProcessContext, log: &Log) -> Result<Tables, Failur
             format = stored;
         }
     }
+    let check_rebuild = || {
+        tracing::info!(
+            "sled's tables were in use when the machine stopped; verifying the snapshots before a rebuild"
+        );
+        let placed = placement.here().map(|(_, replica)| replica);
+        if with_damaged_snapshot(context, log, placed).is_empty() {
+            Ok(())
+        } else {
+            Err(interrupted_tables(context))
+        }
+    };
     Ok(Tables {
-        engine: open_on_disk(context, format)?,
+        engine: open_on_disk(context, format, &check_rebuild)?,
         kind: format.engine(),
         measuring: Bulkhead::new(1),
         damaged_snapshots,
     })
 }
 
-/// Reads all snapshots, and returns the replicas whose tables cannot be rebuilt.
-fn verify_snapshots(context: &ProcessContext, log: &Log) -> Vec<ReplicaId> {
-    tracing::info!(
-        "the tables have another engine, data key or number of shards; verifying the snapshots before a rebuild"
-    );
+/// Reads the snapshots of these replicas, and returns those whose tables cannot be rebuilt.
+fn with_damaged_snapshot(
+    context: &ProcessContext,
+    log: &Log,
+    replicas: impl Iterator<Item = ReplicaId>,
+) -> Vec<ReplicaId> {
     let is_damaged = |replica: &ReplicaId| {
         let verified = verify_snapshot(context.data.disk(), log, context.formats.clone(), *replica);
         if let Err(error) = &verified {
@@ -122,15 +145,18 @@ fn verify_snapshots(context: &ProcessContext, log: &Log) -> Vec<ReplicaId> {
         }
         verified.is_err()
     };
-    let replicas = log.groups().into_iter().map(|logged| ReplicaId(logged.0));
     replicas.filter(is_damaged).collect()
 }
 
 /// Opens an engine in the data directory, behind encryption and the write buffer.
-fn open_on_disk(context: &ProcessContext, format: TableFormat) -> Result<Arc<dyn Engine>, Failure> {
+fn open_on_disk(
+    context: &ProcessContext,
+    format: TableFormat,
+    check_rebuild: &RebuildCheck<'_>,
+) -> Result<Arc<dyn Engine>, Failure> {
     let directory = context.data.private(TABLES)?;
     let engine: Arc<dyn Engine> = match format.key {
-        TableKey::None => open_engine(context, format, directory)?,
+        TableKey::None => open_engine(context, format, directory, check_rebuild)?,
         TableKey::Foreign => return Err(unreadable_tables(context)),
         TableKey::Data(key) => {
             let ciphers = context
@@ -140,7 +166,7 @@ fn open_on_disk(context: &ProcessContext, format: TableFormat) -> Result<Arc<dyn
             let ciphers = ciphers.ok_or_else(|| unreadable_tables(context))?;
             let key = format_args!("{key}-v{KEY_TEXT_VERSION}");
             let directory = at_rest::directory_for_key(&directory, key).or_exit(Exit::Io, TABLES)?;
-            let engine = open_engine(context, format, directory)?;
+            let engine = open_engine(context, format, directory, check_rebuild)?;
             Arc::new(EncryptedEngine::new(engine, Arc::new(ciphers), text_in_key))
         }
     };
@@ -161,6 +187,7 @@ fn open_engine(
     context: &ProcessContext,
     format: TableFormat,
     directory: PathBuf,
+    check_rebuild: &RebuildCheck<'_>,
 ) -> Result<Arc<dyn Engine>, Failure> {
     // The size of the cache depends on the engine, which may not be the configured one.
     let mut settings = context.settings.clone();
@@ -169,6 +196,9 @@ fn open_engine(
         Layout::Sled(shards) => {
             settings.storage.kv_shards = shards.get().into();
             let sled = options::sled(&settings, directory, boot_id()).or_exit(Exit::Config, TABLES)?;
+            if SledEngine::was_interrupted(&sled).or_exit(Exit::Io, TABLES)? {
+                check_rebuild()?;
+            }
             Arc::new(SledEngine::open(sled).or_exit(Exit::Io, TABLES)?)
         }
         Layout::Fjall => {
@@ -184,6 +214,17 @@ fn unreadable_tables(context: &ProcessContext) -> Failure {
     );
     Failure::new(Exit::Software, line).advise(
         "start the version that wrote them, or replace the node (`facteur node replace`); to try a rebuild anyway, move the contents of that directory aside",
+    )
+}
+
+fn interrupted_tables(context: &ProcessContext) -> Failure {
+    let line = format!(
+        "{}: these tables cannot be trusted after the machine's sudden stop, and a snapshot that would rebuild them is damaged; nothing was deleted",
+        context.data.join(TABLES).display()
+    );
+    Failure::new(Exit::Software, line).advise(
+        "if other nodes are healthy, replace this one (`facteur node replace`). Otherwise restore a backup; `facteur salvage --to DIR` exports \
+         the mail of this node's other groups",
     )
 }
 

@@ -312,7 +312,7 @@ pub(crate) fn generation_directory(shard: &Path, generation: u64) -> PathBuf {
     shard.join(format!("{GENERATION_PREFIX}{generation}"))
 }
 
-fn shard_directory(root: &Path, id: ShardId) -> PathBuf {
+pub(crate) fn shard_directory(root: &Path, id: ShardId) -> PathBuf {
     root.join(format!("{DIRECTORY_PREFIX}{:02}", id.get()))
 }
 

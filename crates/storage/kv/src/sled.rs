@@ -12,6 +12,7 @@ mod shard;
 mod table;
 
 use std::collections::HashMap;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -89,6 +90,19 @@ impl SledEngine {
             shards,
             tables: Mutex::default(),
         })
+    }
+
+    /// Returns whether [`open`](Self::open) would discard a shard because it was in use when an earlier boot ended. Changes nothing.
+    ///
+    /// # Errors
+    /// Fails if a marker exists, but cannot be read.
+    pub fn was_interrupted(options: &SledOptions) -> io::Result<bool> {
+        for id in options.shards.shards() {
+            if shard::was_interrupted(id, options)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn shard(&self, id: ShardId) -> Result<&Arc<SledShard>, KvError> {

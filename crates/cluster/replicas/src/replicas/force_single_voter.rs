@@ -3,12 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
+use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, SnapshotError, TopologyMachine};
 use futures::future::BoxFuture;
 use mailstore::{GroupId, Takeover};
 use topology::{Command, FeatureLevel, NodeState, Rejection, Topology};
 
 use super::{Contradiction, Placement, Replicas, StartError, TOPOLOGY};
+
+/// What a node's replicas lack, after a recovery that skips it.
+#[derive(Debug, Default)]
+pub struct Losses {
+    /// The entries that are missing between a group's snapshot and its log.
+    pub gaps: BTreeMap<GroupId, LogGap>,
+    /// The groups that are left out, because their snapshot is damaged.
+    pub unreadable: BTreeMap<GroupId, SnapshotError>,
+}
 
 impl Replicas {
     /// Returns the highest term, epoch or takeover number in this node's data. It has no part in a takeover with a higher number.
@@ -21,7 +30,7 @@ impl Replicas {
         terms.fold(placement.epoch.0.max(self.takeover().0), u64::max)
     }
 
-    /// Makes every local replica the only voter of its group, and returns the entries that were skipped; see
+    /// Makes every local replica the only voter of its group, and returns what [`GapPolicy::Skip`] skipped; see
     /// [`consensus::Groups::force_single_voter`]. The replicas must be stopped. Idempotent. Call
     /// [`force_single_voter`](Self::force_single_voter) once they are running. The node does not start until
     /// [`finish_recovery`](Self::finish_recovery).
@@ -34,17 +43,21 @@ impl Replicas {
         &self,
         policy: GapPolicy,
         takeover: Takeover,
-    ) -> Result<BTreeMap<GroupId, LogGap>, StartError> {
+    ) -> Result<Losses, StartError> {
         let placement = self.placement();
-        let mut gaps = BTreeMap::new();
+        let mut losses = Losses::default();
         for (group, replica) in placement.here() {
             let failed = |source| StartError::Replica { group, source };
             let mut recovered = self.recover(group, replica, policy).await;
             if self.rebuild_lost(&recovered).await.map_err(failed)? {
                 recovered = self.recover(group, replica, policy).await;
             }
-            gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
+            match recovered.map_err(failed) {
+                Ok(gap) => losses.gaps.extend(gap.map(|gap| (group, gap))),
+                Err(error) => self.leave_out(error, policy, &mut losses)?,
+            }
         }
+        let placement = self.placement();
         self.record_contradiction(Some(Contradiction::Recovering)).await?;
         self.begin_recovery(takeover).await?;
         for (group, replica) in placement.here() {
@@ -53,7 +66,36 @@ impl Replicas {
         }
         self.lift_quarantine().await?;
         self.inner.generations.supersede(takeover.0).await?;
-        Ok(gaps)
+        Ok(losses)
+    }
+
+    /// Like [`start_all`](Self::start_all). With [`GapPolicy::Skip`], it adds the groups whose snapshot is damaged to `losses`, and starts the others.
+    ///
+    /// # Errors
+    /// As [`start_all`](Self::start_all).
+    pub async fn start_readable(&self, policy: GapPolicy, losses: &mut Losses) -> Result<(), StartError> {
+        while let Err(error) = self.start_all().await {
+            self.leave_out(error, policy, losses)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a group out of the placement if the policy allows that for its error. Otherwise returns the error.
+    fn leave_out(&self, error: StartError, policy: GapPolicy, losses: &mut Losses) -> Result<(), StartError> {
+        match error {
+            StartError::Replica {
+                group,
+                source: Error::Snapshot(error @ SnapshotError::Damaged { .. }),
+            } if policy == GapPolicy::Skip && !losses.unreadable.contains_key(&group) => {
+                tracing::warn!(group = group.0, %error, "leaving out a group whose snapshot is damaged");
+                Arc::make_mut(&mut self.inner.placement.write())
+                    .groups
+                    .remove(&group);
+                losses.unreadable.insert(group, error);
+                Ok(())
+            }
+            error => Err(error),
+        }
     }
 
     pub(super) async fn recover(

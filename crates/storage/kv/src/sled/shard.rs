@@ -106,6 +106,18 @@ fn mark_clean(directory: &Path, options: &SledOptions, generation: u64) -> io::R
     .write(directory)
 }
 
+/// Returns whether a shard was in use when an earlier boot ended.
+pub(super) fn was_interrupted(id: ShardId, options: &SledOptions) -> io::Result<bool> {
+    let directory = crate::shard::shard_directory(&options.directory, id);
+    if !directory.try_exists()? {
+        return Ok(false);
+    }
+    let marker = Marker::read(&directory)?;
+    Ok(marker.is_ok_and(|marker| {
+        marker.shutdown_state == ShutdownState::Running && !marker.boot_id.is_same_boot(&options.boot_id)
+    }))
+}
+
 /// Opens the files of the last run if they can be trusted.
 fn reopen(directory: &Path, options: &SledOptions) -> io::Result<Reopened<SledStore>> {
     let marker = match Marker::read(directory)? {
