@@ -107,6 +107,14 @@ impl Claims {
         }
         let subject = self.text("sub").ok_or(AccessTokenFault::Malformed)?;
         let expires = self.time("exp")?.and_then(timestamp);
+        // The console always sends `max_age`, which requires the claim (OpenID Connect Core §3.1.2.1).
+        if self.time("auth_time")?.is_none() {
+            tracing::warn!(
+                issuer = rules.issuer,
+                subject,
+                "the identity provider has ignored `max_age`, and sent no `auth_time`; the login counts as recent, although it may not have asked for credentials"
+            );
+        }
         Ok(Identity {
             subject: subject.to_owned(),
             user: self.address(&rules),

@@ -65,7 +65,11 @@ async function visitProvider(provider) {
   };
   const url = new URL((await endpointsOf(provider)).authorization);
   for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
-  if (localStorage.getItem(MUST_AUTHENTICATE)) url.searchParams.set("prompt", "login");
+  if (localStorage.getItem(MUST_AUTHENTICATE)) {
+    // Some providers obey only one of the two.
+    url.searchParams.set("prompt", "login");
+    url.searchParams.set("max_age", "0");
+  }
   sessionStorage.setItem(PENDING_LOGIN, JSON.stringify(pending));
   location.assign(url);
 }
