@@ -23,6 +23,7 @@ const KIND: u8 = 0xc2;
 /// Bits of a pass's flags.
 const IS_ENTITLED: u8 = 1;
 const HAS_VERSION: u8 = 2;
+const HAS_LOGIN_NAME: u8 = 4;
 
 /// The claims in a pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,8 @@ pub struct PassClaims {
     pub authenticated: Option<Timestamp>,
     /// The version of an entitled user's credentials. Nodes before feature level 14 must not be sent a pass that has it.
     pub credentials_version: Option<u64>,
+    /// The name with which the user gave their identity source's password. Nodes before feature level 16 must not be sent a pass that has it.
+    pub login_name: Option<Address>,
 }
 
 impl PassClaims {
@@ -55,6 +58,7 @@ impl PassClaims {
             expires: after(issued, PASS_LIFETIME),
             authenticated: None,
             credentials_version: None,
+            login_name: None,
         }
     }
 
@@ -72,12 +76,16 @@ impl TokenSigner {
         body.put_u32(self.id().0);
         body.put_u64(claims.expires.0);
         let has_version = claims.credentials_version.map_or(0, |_| HAS_VERSION);
-        body.put_u8(if claims.is_entitled { IS_ENTITLED } else { 0 } | has_version);
+        let has_login_name = claims.login_name.as_ref().map_or(0, |_| HAS_LOGIN_NAME);
+        body.put_u8(if claims.is_entitled { IS_ENTITLED } else { 0 } | has_version | has_login_name);
         put_text(&mut body, &claims.audience);
         put_address(&mut body, Some(&claims.user));
         put_address(&mut body, claims.acts_for.as_ref());
         if let Some(version) = claims.credentials_version {
             body.put_u64(version);
+        }
+        if let Some(name) = &claims.login_name {
+            put_address(&mut body, Some(name));
         }
         if let Some(time) = claims.authenticated {
             body.put_u64(time.0);
@@ -114,6 +122,10 @@ fn decode(reader: &mut Reader<'_>) -> Option<PassClaims> {
         credentials_version: match flags & HAS_VERSION {
             0 => None,
             _ => Some(reader.u64()?),
+        },
+        login_name: match flags & HAS_LOGIN_NAME {
+            0 => None,
+            _ => optional_address(reader)?,
         },
         authenticated: reader.u64().map(Timestamp),
     };
@@ -158,8 +170,15 @@ mod tests {
     fn optional_claims_survive_in_every_combination() {
         let (signer, ring, claims) = parts();
         for (is_entitled, credentials_version) in [(false, None), (true, None), (true, Some(7))] {
-            for authenticated in [None, Some(NOW)] {
+            let name = Address::parse("web12p1");
+            for (authenticated, login_name) in [
+                (None, None),
+                (Some(NOW), None),
+                (None, name.clone()),
+                (Some(NOW), name),
+            ] {
                 let claims = PassClaims {
+                    login_name,
                     is_entitled,
                     authenticated,
                     credentials_version,

@@ -5,6 +5,9 @@ use bytes::Bytes;
 use crate::account::Credentials;
 use crate::address::Address;
 
+/// Separates the key and the login name in an account's credentials. No address has a control character.
+const FIELD_SEPARATOR: char = '\n';
+
 /// A user's stable ID in an identity source. The account's credentials hold it, and a reserved address record leads from it to
 /// the account. It contains a colon, which no new account or alias can have.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,6 +60,47 @@ impl Credentials {
     /// Returns the user to whom the account is tied, if any.
     #[must_use]
     pub fn source_key(&self) -> Option<SourceKey> {
-        SourceKey::parse(std::str::from_utf8(self.0.strip_prefix(&[Self::AT_SOURCE])?).ok()?)
+        SourceKey::parse(self.source_fields().next()?)
+    }
+
+    /// Returns the name under which the source knows the account's owner, if it does not find them by the account's address.
+    #[must_use]
+    pub fn login_name(&self) -> Option<Address> {
+        Address::parse(self.source_fields().nth(1)?)
+    }
+
+    /// Returns credentials [at the source](Self::at_source) with the same key, and this login name. One needs feature level 16.
+    #[must_use]
+    pub fn with_login_name(&self, name: Option<&Address>) -> Self {
+        let mut bytes = Self::at_source(self.source_key().as_ref()).0.to_vec();
+        if let Some(name) = name {
+            bytes.extend(format!("{FIELD_SEPARATOR}{name}").bytes());
+        }
+        Self(bytes.into())
+    }
+
+    fn source_fields(&self) -> impl Iterator<Item = &str> {
+        let fields = self.0.strip_prefix(&[Self::AT_SOURCE]);
+        let text = fields.and_then(|fields| std::str::from_utf8(fields).ok());
+        text.into_iter().flat_map(|text| text.split(FIELD_SEPARATOR))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_and_login_name_are_independent() {
+        for key in [None, SourceKey::new("uuid", b"anna")] {
+            for name in [None, Address::parse("web12p1")] {
+                let earlier =
+                    Credentials::at_source(key.as_ref()).with_login_name(Address::parse("old").as_ref());
+                let credentials = earlier.with_login_name(name.as_ref());
+                assert_eq!(credentials.source_key(), key);
+                assert_eq!(credentials.login_name(), name);
+            }
+        }
+        assert_eq!(Credentials::NO_LOGIN.login_name(), None);
     }
 }

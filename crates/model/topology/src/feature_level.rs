@@ -16,6 +16,10 @@ impl FeatureLevel {
     pub const UNUSUAL_LOGINS: Self = Self(16);
     /// Accounts have members, and a team address can become such an account.
     pub const MEMBERS: Self = Self(16);
+    /// An account stores the name under which its identity source knows its owner.
+    pub const LOGIN_NAMES: Self = Self(16);
+    /// An account records its last use, and the topology since when that is so.
+    pub const LAST_USE: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

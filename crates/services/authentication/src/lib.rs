@@ -10,6 +10,7 @@ mod authenticator;
 mod guard;
 mod login;
 mod login_account;
+mod login_name;
 mod masters;
 mod provisioning;
 mod sessions;

@@ -51,7 +51,19 @@ impl Provisioner {
         }
     }
 
+    /// Looks a user up under the query's name, and then under the login name that their account has stored.
     pub(crate) async fn ask_sources(
+        &self,
+        query: &IdentityQuery,
+        account: Option<&Account>,
+    ) -> Result<Option<KnownUser>, StoreError> {
+        match (self.ask_by_name(query, account).await?, account) {
+            (None, Some(account)) => self.ask_by_login_name(query, account).await,
+            (known, _) => Ok(known),
+        }
+    }
+
+    pub(crate) async fn ask_by_name(
         &self,
         query: &IdentityQuery,
         account: Option<&Account>,
@@ -92,13 +104,13 @@ impl Provisioner {
             return Ok(record);
         }
         // Deliveries look the user up by this address. If the source cannot find them by it, all their mail would be
-        // rejected.
+        // rejected, until the account has learnt their login name.
         let found = self.find_recipient(&profile.address, None).await?;
         let credentials = if found.is_some_and(|found| found.address == profile.address) {
             sasl::credentials_at_source()
         } else {
             let address = &profile.address;
-            tracing::warn!(%address, "the identity source does not find the user by their mail address");
+            tracing::info!(%address, "the identity source does not find the user by their mail address");
             Credentials::default()
         };
         self.account_for(profile, credentials).await
@@ -136,7 +148,9 @@ impl Provisioner {
     /// [`Rejection::Secret`] if there is no such user, so that all mail would bounce, and [`Rejection::AddressTaken`] if they have
     /// another account.
     pub(crate) async fn credentials_from_source(&self, account: &Account) -> Result<Credentials, StoreError> {
-        let user = self.find_recipient(&account.address, None).await?;
+        // With a password of its own, the account would be found instead of the source's user.
+        let tied = Some(account).filter(|account| sasl::are_at_source(&account.credentials));
+        let user = self.find_recipient(&account.address, tied).await?;
         let key = user.ok_or(Rejection::Secret)?.key;
         let key = key.filter(|_| self.store.feature_level() >= FeatureLevel::SOURCE_KEYS);
         if let Some(key) = &key
@@ -144,7 +158,7 @@ impl Provisioner {
         {
             return Err(Rejection::AddressTaken.into());
         }
-        Ok(Credentials::at_source(key.as_ref()))
+        Ok(Credentials::at_source(key.as_ref()).with_login_name(account.credentials.login_name().as_ref()))
     }
 
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
@@ -267,8 +281,18 @@ impl Provisioner {
     }
 
     async fn tie(&self, account: &Account) -> Result<(), StoreError> {
+        let credentials = self.credentials_from_source(account).await?;
+        self.replace_credentials(account, credentials).await
+    }
+
+    /// Replaces the credentials without ending a session, unless somebody has set others since the account was read.
+    pub(crate) async fn replace_credentials(
+        &self,
+        account: &Account,
+        credentials: Credentials,
+    ) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::UpgradeCredentials {
-            credentials: self.credentials_from_source(account).await?,
+            credentials,
             version: account.credentials_version,
         });
         self.store

@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 use mailstore::login::Protocols;
 use mailstore::standing::SourceLogin;
 use mailstore::{AccountId, StoreError};
-use sasl::{IdentityQuery, PasswordLocation};
+use sasl::PasswordLocation;
 
 use crate::authenticator::Authenticator;
+use crate::login_name::self_service_query;
 
 impl Authenticator {
     /// Returns what the sources say about the owner of a locally led account, who uses self-service from this address.
@@ -24,11 +25,7 @@ impl Authenticator {
     ) -> BoxFuture<'_, Result<SourceLogin, StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
-            let query = IdentityQuery {
-                name: account.address.clone(),
-                protocol: Protocols::SELF_SERVICE,
-                secure: true,
-            };
+            let query = self_service_query(&account);
             let (profile, password_at) = match self
                 .provisioner
                 .look_up_in_sources(&query, Some(&account))
@@ -36,7 +33,8 @@ impl Authenticator {
             {
                 Some(known) if known.profile.is_none() => return Ok(SourceLogin::default()),
                 Some(known) => (known.profile, known.password_at),
-                // The source may know the user's login name only, and their address for mail.
+                None if account.credentials.login_name().is_some() => (None, PasswordLocation::Source),
+                // Until the account has learnt the user's login name, the source may know their address only for mail.
                 None if sasl::are_at_source(&account.credentials) => {
                     let recipient = self.provisioner.find_recipient(&account.address, Some(&account));
                     (recipient.await?, PasswordLocation::Source)

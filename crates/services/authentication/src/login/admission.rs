@@ -79,6 +79,17 @@ impl PendingLogin<'_> {
                 AccessTokenFault::Inactive,
             )));
         }
+        if let Some(name) = self
+            .claims
+            .login_name
+            .as_ref()
+            .filter(|_| !self.claims.is_entitled)
+        {
+            self.authenticator
+                .provisioner
+                .learn_login_name(account, name)
+                .await;
+        }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
             return self.act_for_another(account.credentials_version, additional);
         }

@@ -19,6 +19,7 @@ use sasl::{
     SourceCheck, Step, UserProfile,
 };
 use tokio::time::Instant;
+use topology::FeatureLevel;
 
 use super::admission::{PendingLogin, account_at};
 use super::attempt::{Attempt, Findings};
@@ -27,6 +28,7 @@ use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
 use crate::login_account::LoginAccount;
+use crate::login_name::under_login_name;
 use crate::provisioning::has_address;
 
 /// An authenticated user whom their source admits, and their account if this node leads it.
@@ -248,13 +250,16 @@ impl LoginExchange {
     /// Verifies a password against a source that exposes no hash. As with hashes, a repeated wrong password counts
     /// once.
     async fn ask_source(&mut self, check: SourceCheck) -> Result<Step, StoreError> {
-        let query = identity_query(&self.request, &check.name);
-        let matches = self
-            .authenticator
-            .provisioner
-            .identities
-            .check(&query, &check.password)
-            .await;
+        let provisioner = &self.authenticator.provisioner;
+        let mut query = identity_query(&self.request, &check.name);
+        // The password must be checked under the name by which the user was found.
+        if let Some(LoginAccount { account, .. }) = &self.found
+            && let Some(renamed) = under_login_name(&query, account)
+            && provisioner.ask_by_name(&query, Some(account)).await?.is_none()
+        {
+            query = renamed;
+        }
+        let matches = provisioner.identities.check(&query, &check.password).await;
         let matches = matches.map_err(|error| {
             tracing::debug!(user = %check.name, %error, "failed to verify password against the identity source");
             StoreError::Limit(ReachedLimit::SourceTimeout)
@@ -281,6 +286,9 @@ impl LoginExchange {
             upgrade,
             app_password,
         } = authenticated;
+        let has_source_password = self.profile.is_some() && app_password.is_none();
+        let stores_names = self.authenticator.store.feature_level() >= FeatureLevel::LOGIN_NAMES;
+        let login_name = (has_source_password && stores_names).then(|| authcid.clone());
         let admitted = if self.exchange.mechanism().credential_identifies_user() {
             self.proven_by_external_credential(authcid).await?
         } else {
@@ -299,6 +307,7 @@ impl LoginExchange {
             request: &self.request,
             claims: PassClaims {
                 authenticated: self.authenticated,
+                login_name,
                 ..PassClaims::new(
                     user,
                     authzid,

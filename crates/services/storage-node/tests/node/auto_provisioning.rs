@@ -76,8 +76,8 @@ impl IdentitySource for FakeSource {
         }))
     }
 
-    async fn check(&self, _: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {
-        Ok(password.expose() == PASSWORD)
+    async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {
+        Ok(self.users.lock().contains_key(query.name.as_str()) && password.expose() == PASSWORD)
     }
 }
 
@@ -250,6 +250,59 @@ async fn app_password_works_only_while_source_knows_user() {
         assert_eq!(refused, Err(LoginFailure::Credentials));
     };
     world.with_maintenance(work).await;
+}
+
+/// The source has only the name `web12p1`, as a passwd-file with `user=` has.
+#[tokio::test(start_paused = true)]
+async fn account_follows_its_source_under_a_login_name() {
+    const NAME: &str = "web12p1";
+    for machines in [1, 3] {
+        let source = Arc::new(FakeSource::default());
+        let name_user = |user| source.users.lock().insert(NAME, UserProfile::new(address(user)));
+        name_user(JOHN);
+        let world = world(machines, &source).await;
+        let router = world.router();
+        let work = async {
+            assert_eq!(login(&router, NAME, PASSWORD).await, Ok(JOHN.to_owned()));
+            let john = by_address(JOHN);
+            assert!(
+                router
+                    .account_show(&john)
+                    .await
+                    .expect("the account")
+                    .is_from_source
+            );
+            let name = AppPasswordName::parse("Phone").expect("a name");
+            let added = router.app_password_add(&john, name, Protocols::ALL);
+            let app_password = added.await.expect("an app password");
+            let works = async || {
+                let with_app_password = login(&router, JOHN, &app_password).await.is_ok();
+                let with_password = login(&router, JOHN, PASSWORD).await.is_ok();
+                [
+                    with_app_password,
+                    with_password,
+                    router.resolve(&address(JOHN).into(), 0).await.is_ok(),
+                ]
+            };
+            assert_eq!(works().await, [true; 3]);
+            name_user("other@example.org");
+            assert_eq!(works().await, [false; 3], "the name is somebody else's");
+            source.users.lock().clear();
+            assert_eq!(works().await, [false; 3]);
+            source
+                .users
+                .lock()
+                .insert("web13p1", UserProfile::new(address(JOHN)));
+            assert_eq!(login(&router, "web13p1", PASSWORD).await, Ok(JOHN.to_owned()));
+            assert_eq!(works().await, [true; 3]);
+
+            name_user(DEMO);
+            assert_eq!(login(&router, NAME, PASSWORD).await, Ok(DEMO.to_owned()));
+            let local = router.account_show(&by_address(DEMO)).await.expect("the account");
+            assert!(!local.is_from_source, "it has a password of its own");
+        };
+        world.with_maintenance(work).await;
+    }
 }
 
 /// A fake issuer whose tokens are user names.
