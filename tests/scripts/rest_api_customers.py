@@ -94,7 +94,7 @@ def test_each_operation_needs_its_role_and_domain(site, domain, anna, role, is_o
         ("domain-admin", 200, f"PATCH {path}/protocols", {"imap": False}),
         ("domain-admin", 201, "POST /teams", {"address": f"sales@{domain}", "targets": [anna]}),
         ("domain-admin", 201, "POST /accounts", {"address": f"help@{domain}", "members": [anna]}),
-        ("domain-admin", 200, f"PATCH {path}/members", {"remove": [USER]}),
+        ("domain-admin", 200, f"PATCH /accounts/help@{domain}/members", {"remove": [anna]}),
         ("domain-admin", 200, f"PATCH {team}", {"add": [USER]}),
         ("domain-admin", 204, f"DELETE {team}", None),
         ("domain-admin", 201, "POST /tokens", new_token("read-only", domain)),

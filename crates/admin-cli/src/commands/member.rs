@@ -6,7 +6,7 @@ use mailstore::members::MemberEntry;
 use mailstore::ports::Administration;
 use serde::Serialize;
 
-use super::{invalid, named, refused};
+use super::{named, refused};
 use crate::arguments::addresses::{AccountArgument, parse_member};
 use crate::console::Console;
 use crate::error::CliError;
@@ -76,7 +76,6 @@ pub(crate) async fn run(
                 .await
         }
         MemberCommand::Remove(arguments) => {
-            check_are_members(arguments, service).await?;
             service
                 .member_change(account, Vec::new(), arguments.members.clone())
                 .await
@@ -88,32 +87,6 @@ pub(crate) async fn run(
         console,
         &format!("Changed the members of {}.", named(account)),
     )
-}
-
-/// Fails unless each address is that of a member, since a typing error would leave somebody with the mail.
-async fn check_are_members(
-    arguments: &MemberArguments,
-    service: &dyn Administration,
-) -> Result<(), CliError> {
-    let account = &arguments.account.account;
-    let entries = service.member_list(account).await?;
-    for address in &arguments.members {
-        if entries.iter().any(|entry| entry.address == *address) {
-            continue;
-        }
-        let holder = service
-            .address_owner(address)
-            .await
-            .ok()
-            .map(|info| info.account.id);
-        if entries.iter().all(|entry| Some(entry.account) != holder) {
-            return Err(invalid(format!(
-                "{address} is not a member of {}",
-                named(account)
-            )));
-        }
-    }
-    Ok(())
 }
 
 fn view(entry: MemberEntry) -> MemberView {

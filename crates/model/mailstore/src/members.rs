@@ -15,7 +15,7 @@ use crate::name::MailboxName;
 use crate::rights::Rights;
 use crate::target::BoundTargets;
 
-/// The rights of a member in each real mailbox and at the top level, before ACL entries add to them or deny some.
+/// The rights of a member in each real mailbox and at the top level, before ACL entries add to them.
 pub const MEMBER_RIGHTS: Rights = Rights::ALL.without(Rights::ADMINISTER);
 
 /// Members by their ID. The address is the one under which each was added. It decides nothing, since it may be another account's by now.
@@ -122,6 +122,12 @@ pub enum MembersError {
         "the team address still has mail to pass on; see `facteur queue list`, and try again when it has left"
     )]
     QueuedMail,
+    /// With a password, a help desk could read the mail, and no owner would notice.
+    #[error("this account has only members, and no login; only an administrator can give it a password")]
+    NoLogin,
+    /// A member's rights come from no ACL, so giving up an entry would change nothing.
+    #[error("only an administrator can end a membership")]
+    CannotLeave,
 }
 
 impl From<MembersError> for StoreError {

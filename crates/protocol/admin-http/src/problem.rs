@@ -132,6 +132,7 @@ impl From<Rejection> for Problem {
                 (conflict, "limit_reached")
             }
             Rejection::Border(BorderError::ImposedBySite)
+            | Rejection::Members(MembersError::NoLogin)
             | Rejection::Forwarding(ForwardingError::SendingOff) => (StatusCode::FORBIDDEN, "forbidden"),
             Rejection::Border(BorderError::TemporaryPassword) => {
                 (StatusCode::FORBIDDEN, "temporary_password")

@@ -20,6 +20,7 @@ mod transfer;
 pub use border::SharingOptions;
 pub use command::names_script;
 pub(crate) use lookup::RemoteUsers;
+pub(crate) use members::SilentGroups;
 pub use standing::master_standing;
 
 use futures::future::BoxFuture;

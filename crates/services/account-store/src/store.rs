@@ -13,7 +13,7 @@ use throttle::WaitLog;
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
-use crate::authorise::RemoteUsers;
+use crate::authorise::{RemoteUsers, SilentGroups};
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
 use crate::history::PendingTallies;
@@ -81,6 +81,9 @@ struct Inner {
     senders: Senders,
     /// Whether a user has called lately.
     user_mark: AtomicBool,
+    /// The accounts whose use has yet to be recorded.
+    used: Mutex<BTreeSet<AccountId>>,
+    silent_groups: SilentGroups,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<AccountRouter>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -136,6 +139,8 @@ impl AccountStore {
             tallies: Mutex::new(tallies),
             senders: Senders::default(),
             user_mark: AtomicBool::default(),
+            used: Mutex::default(),
+            silent_groups: SilentGroups::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -153,6 +158,21 @@ impl AccountStore {
     #[must_use]
     pub fn take_user_mark(&self) -> bool {
         self.inner.user_mark.swap(false, Ordering::Relaxed)
+    }
+
+    /// Notes a [use](mailstore::last_use) of a locally led account, which a background job records.
+    pub fn note_use(&self, account: AccountId) {
+        self.inner.used.lock().insert(account);
+    }
+
+    /// Returns the accounts that were noted since the last call of this.
+    #[must_use]
+    pub fn take_used(&self) -> BTreeSet<AccountId> {
+        std::mem::take(&mut self.inner.used.lock())
+    }
+
+    pub(crate) fn silent_groups(&self) -> &SilentGroups {
+        &self.inner.silent_groups
     }
 
     pub(crate) fn options(&self) -> &StoreOptions {

@@ -55,6 +55,7 @@ impl AccountRouter {
         self.check_new_login(&address)?;
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         let mut first = Vec::new();
+        let is_for_members = matches!(access, Access::Members(_));
         let credentials = match access {
             Access::Password(secret) => self.derive(account, SecretOwner::NewAccount, &secret).await?,
             Access::Members(addresses) => {
@@ -75,7 +76,7 @@ impl AccountRouter {
             .backends()
             .default_backends
             .of(&address)
-            .filter(|_| credentials != Credentials::NO_LOGIN)
+            .filter(|_| !is_for_members)
             .map(passthrough_command);
         first.extend(backend);
         let new = NewAccount {

@@ -50,8 +50,12 @@ impl AccountRouter {
             return Err(ForwardingError::IsTeam.into());
         }
         let added = self.bind_members(&owner.address, added).await?;
-        let mut removed = self.leaving_members(owner.id, removed).await?;
-        removed.extend(self.displaced_members(owner.id, &added).await?);
+        let entries = self.member_entries(owner.id).await?;
+        let mut removed = self.leaving_members(&entries, removed).await?;
+        for entry in entries.into_iter().filter(|entry| is_displaced(entry, &added)) {
+            tracing::info!(account = %owner.id, member = %entry.account, "the next holder of an inactive member's address replaces them");
+            removed.insert(entry.account, entry.address);
+        }
         let change = MembersCommand::Change { added, removed };
         self.propose_account(owner.id, AccountCommand::Members(change))
             .await
@@ -103,29 +107,17 @@ impl AccountRouter {
         }
     }
 
-    /// Returns the blocked and removed members who are listed under the address of a new one. A removal could not tell them apart.
-    async fn displaced_members(&self, owner: AccountId, added: &Members) -> Result<Members, StoreError> {
-        if added.is_empty() {
-            return Ok(Members::new());
-        }
-        let is_displaced = |entry: &MemberEntry| {
-            matches!(entry.state, MemberState::Blocked | MemberState::Removed)
-                && added.values().any(|address| *address == entry.address)
-        };
-        let displaced = self.member_entries(owner).await?.into_iter().filter(is_displaced);
-        Ok(displaced.map(|entry| (entry.account, entry.address)).collect())
-    }
-
     /// Returns the members who are listed under these addresses, or else have them. The former needs no answer from their groups.
-    async fn leaving_members(&self, owner: AccountId, addresses: &[Address]) -> Result<Members, StoreError> {
-        let mut leaving = Members::new();
-        if addresses.is_empty() {
-            return Ok(leaving);
-        }
+    /// Any other address is refused, since a typing error would leave somebody with the mail.
+    async fn leaving_members(
+        &self,
+        entries: &[MemberEntry],
+        addresses: &[Address],
+    ) -> Result<Members, StoreError> {
         if addresses.len() > MEMBERS_MAX {
             return Err(MembersError::TooMany.into());
         }
-        let entries = self.member_entries(owner).await?;
+        let mut leaving = Members::new();
         for address in addresses {
             let spellings = Address::candidates(address.as_str());
             let mut named: Vec<_> = entries
@@ -134,7 +126,8 @@ impl AccountRouter {
                 .collect();
             if named.is_empty() {
                 let holder = self.address_holder(address).await?;
-                named.extend(entries.iter().find(|entry| Some(entry.account) == holder));
+                let entry = entries.iter().find(|entry| Some(entry.account) == holder);
+                named.push(entry.ok_or_else(|| refusal(format!("{address} is not a member")))?);
             }
             leaving.extend(
                 named
@@ -227,6 +220,12 @@ impl AccountRouter {
             Reach::Account(_) | Reach::Elsewhere | Reach::Unknown | Reach::Nobody => Err(NO_LOOKUP),
         }
     }
+}
+
+/// Returns whether a blocked or removed member is listed under the address of a new one. A removal could not tell them apart.
+fn is_displaced(entry: &MemberEntry, added: &Members) -> bool {
+    matches!(entry.state, MemberState::Blocked | MemberState::Removed)
+        && added.values().any(|address| *address == entry.address)
 }
 
 fn refusal(reason: String) -> StoreError {

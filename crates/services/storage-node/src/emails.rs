@@ -175,9 +175,11 @@ impl Emails for Node {
                 ))
             })
             .await?;
+        let mut memberships: Vec<_> = memberships.into_values().collect();
+        memberships.retain(|address| self.store.is_membership_active(&info, address));
         Ok(Profile {
             addresses: [info.account.address].into_iter().chain(info.aliases).collect(),
-            memberships: memberships.into_values().collect(),
+            memberships,
             vacation,
             upload_key: Bytes::copy_from_slice(&upload_key),
             sendable_bytes_max: self.delivery.outbox.message_bytes_max(),

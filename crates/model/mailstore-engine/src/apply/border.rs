@@ -11,6 +11,7 @@ use mailstore::address::Address;
 use mailstore::border::{AccountMarks, BorderCommand, BorderError};
 use mailstore::domain::{DomainId, DomainName};
 use mailstore::error::Rejection;
+use mailstore::members::MembersError;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(), Abort> {
     let profile = &mut work.profile;
@@ -39,6 +40,11 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
         BorderCommand::Restore => account::restore(work)?,
         BorderCommand::SetPassword { .. } if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {
             return refuse(BorderError::SetBySource);
+        }
+        BorderCommand::SetPassword {
+            is_temporary: true, ..
+        } if profile.credentials == Credentials::NO_LOGIN => {
+            return Err(Rejection::from(MembersError::NoLogin).into());
         }
         BorderCommand::SetPassword {
             credentials,

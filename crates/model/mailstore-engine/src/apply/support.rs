@@ -12,6 +12,7 @@ use mailstore::border::{AccountMarks, BorderError};
 use mailstore::error::Rejection;
 use mailstore::limits::APPEND_MESSAGES_MAX;
 use mailstore::login::{ProtocolSwitch, Protocols};
+use mailstore::members::MembersError;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{ENDED_BY_SECURING, REQUEUED_RETENTION};
 use mailstore::reply::Reply;
@@ -70,6 +71,11 @@ fn secure(
     let profile = &mut work.profile;
     match credentials {
         _ if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {}
+        Some(_) if profile.credentials == Credentials::NO_LOGIN && is_temporary => {
+            return Err(Rejection::from(MembersError::NoLogin).into());
+        }
+        // The empty credentials would let an identity source claim the account.
+        Some(new) if profile.credentials == Credentials::NO_LOGIN && *new == Credentials::default() => {}
         Some(new) => {
             profile.credentials = new.clone();
             profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, is_temporary);

@@ -47,7 +47,7 @@ struct Owner {
 }
 
 impl Owner {
-    /// Returns those rights in a mailbox. A virtual one would show mail that an ACL denies, or that was deleted.
+    /// Returns those rights in a mailbox. A virtual one could show mail that was deleted.
     fn derived_in(&self, mailbox: &Mailbox) -> Rights {
         if mailbox.is_virtual {
             Rights::NONE

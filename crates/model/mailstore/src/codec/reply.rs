@@ -209,6 +209,8 @@ one_to_one! {
     Rejection::Members(MembersError::CrossesDomain) => MembersCrossDomain Rejection::Members(MembersError::CrossesDomain),
     Rejection::Members(MembersError::WasRemoved) => MemberWasRemoved Rejection::Members(MembersError::WasRemoved),
     Rejection::Members(MembersError::QueuedMail) => TeamHasQueuedMail Rejection::Members(MembersError::QueuedMail),
+    Rejection::Members(MembersError::NoLogin) => AccountHasNoLogin Rejection::Members(MembersError::NoLogin),
+    Rejection::Members(MembersError::CannotLeave) => MemberCannotLeave Rejection::Members(MembersError::CannotLeave),
     Rejection::Domain(DomainError::ForeignAliases) => DomainHasForeignAliases Rejection::Domain(DomainError::ForeignAliases),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),

@@ -101,6 +101,7 @@ impl AccountStore {
             Command::Account(AccountCommand::DropShares(user)) if user == caller.actor => {
                 self.authorise_somewhere(caller, Right::Change, Rights::ALL)
                     .await?;
+                self.check_may_leave(caller.owner, user).await?;
                 Ok(command)
             }
             Command::Transfer(_)
@@ -156,6 +157,9 @@ impl AccountStore {
                 let rights = self.rights_in(caller.owner, caller.actor, &mailbox).await?;
                 if !rights.intersects(needed.with(Rights::ADMINISTER)) {
                     return Err(rights.error_challenge().into());
+                }
+                if change.is_waiver_by(caller.actor) {
+                    self.check_may_leave(caller.owner, caller.actor).await?;
                 }
                 self.check_grantee(caller, change).await
             }

@@ -7,6 +7,7 @@ use mailstore::StoreError;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::backend::{BackendServer, DefaultBackends};
+use mailstore::border::Agent;
 use mailstore::domain::DomainError;
 use mailstore::forwarding::TargetChange;
 use mailstore::members::MembersError;
@@ -92,6 +93,12 @@ async fn member_works_in_every_folder_until_they_are_removed() {
         .bob
         .refused(&format!("SETACL {} anyone lr", adas("Done")), "NOPERM")
         .await;
+    for mailbox in [adas("Done"), format!("\"Other Users/{ADA}\"")] {
+        users
+            .bob
+            .refused(&format!("DELETEACL {mailbox} {bob}"), "NOPERM")
+            .await;
+    }
     assert_eq!(senders(&router, ADA).await, addresses(&[ADA, &bob]));
 
     users.bob.ok("UNSELECT").await;
@@ -368,4 +375,36 @@ async fn new_account_is_served_here_during_a_migration() {
     office.served(added).await.expect("an account");
     let recipient = office.served(crate::delivery::resolve(&router, SUPPORT)).await;
     assert_eq!(recipient.map(|recipient| recipient.backend), Ok(None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn removal_of_somebody_else_is_refused_and_changes_nothing() {
+    with_support(async |office| {
+        let router = &office.router;
+        let support = by_address(SUPPORT);
+        let removed = router.member_change(&support, Vec::new(), addresses(&[ANNA, "bne@example.org"]));
+        let refusal = removed.await.expect_err("a refusal").to_string();
+        assert!(refusal.contains("bne@example.org is not a member"), "{refusal}");
+        assert_eq!(members_of(router, SUPPORT).await.len(), 2);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn help_desk_gives_the_account_no_password() {
+    with_support(async |office| {
+        let desk = office.router.acting_for(Agent::HelpDesk);
+        let support = by_address(SUPPORT);
+        let secret = || SecretChange::password(PASSWORD);
+        let refused = Err(MembersError::NoLogin.into());
+        desk.account_secure(&support, None).await.expect("secured");
+        assert_eq!(desk.account_set_secret(&support, secret()).await, refused);
+        assert_eq!(
+            desk.account_secure(&support, Some(secret())).await.map(drop),
+            refused
+        );
+        let administrator = office.router.acting_for(Agent::Customer);
+        assert_eq!(administrator.account_set_secret(&support, secret()).await, Ok(()));
+    })
+    .await;
 }

@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{Site, User, text};
+use mailstore::sharing::SharingPolicy;
+
+use crate::domains::configure;
 use crate::members::{SUPPORT, change_members, shared_account};
 use crate::support::{DEMO, address, by_address};
 
@@ -84,6 +87,13 @@ async fn member_has_the_folders_and_an_identity_until_they_leave() {
         .await
         .expect("suspended");
     assert_eq!(user.answer(&identity).await, "forbiddenFrom");
+
+    for (policy, identities) in [(SharingPolicy::Off, 1), (SharingPolicy::Domain, 2)] {
+        configure(&router, "example.org", |settings| settings.sharing = Some(policy))
+            .await
+            .expect("a policy");
+        assert_eq!(user.identities().await.len(), identities, "{policy:?}");
+    }
 
     change_members(&router, help, &[], &[DEMO]).await;
     let mailboxes = user.call("Mailbox/get", json!({ "accountId": account })).await;
