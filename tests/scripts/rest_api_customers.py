@@ -79,7 +79,10 @@ def test_each_operation_needs_its_role_and_domain(site, domain, anna, role, is_o
     site(204, f"PUT {path}/vacation", VACATION)
     site(204, f"PUT {path}/forward", FORWARD)
     caller = site if role == "site-admin" else issue(site, role, domain if is_own else add_domain(site))
-    views = [f"/domains/{domain}/{name}" for name in ("aliases", "removed-accounts", "teams", "usage")]
+    views = [
+        f"/domains/{domain}/{name}"
+        for name in ("aliases", "removed-accounts", "teams", "usage", "unused-accounts?days=1")
+    ]
     views += [f"/addresses/{anna}", f"{path}/forward", f"{path}/vacation", f"{path}/members", team]
     for needed, status, line, body in [
         *(("read-only", 200, f"GET {view}", None) for view in views),
@@ -152,6 +155,10 @@ def test_usage_and_last_login_follow_the_owner(customer, domain, anna):
     until(True, lambda: bool(customer(200, f"GET /accounts/{ben}")["last_login"]))
     assert in_days(-1) < datetime.fromisoformat(customer(200, f"GET /accounts/{ben}")["last_login"]) < in_days(0)
     assert customer(200, f"GET /accounts/{anna}")["last_login"] is None
+    account = customer(200, f"GET /accounts/{ben}")
+    assert account["last_use"] == account["last_login"]
+    assert customer(200, f"GET /domains/{domain}/unused-accounts?days=1") == {"items": [], "next": None}
+    customer(400, f"GET /domains/{domain}/unused-accounts?days=0")
     login(anna).append("INBOX", None, None, mail)
     usage = f"GET /domains/{domain}/usage"
     assert customer(200, usage) == {"accounts": 2, "storage_bytes": 2 * len(mail), "messages": 2}

@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use futures::future::ready;
+use futures::{StreamExt, TryStreamExt};
 use mailstore::account::AccountState;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::ForwardingError;
+use mailstore::last_use::UNUSED_DAYS_MAX;
 use mailstore::login::LoginRules;
 use mailstore::ports::{
     AccountAdd, AccountPage, AccountSelector, Administration, SecretChange, SharedAccountAdd,
@@ -23,7 +26,7 @@ use super::migration::{self, MigrationCommand};
 use super::quota::{LimitArguments, changed, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
 use super::support::{self, SupportCommand};
-use super::{domain, named, refused};
+use super::{domain, invalid, named, refused};
 use crate::arguments::addresses::{AccountArgument, parse_domain, parse_member, parse_new_address};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::examples;
@@ -122,6 +125,9 @@ pub struct AccountListArguments {
     /// Only the removed accounts of the domain, which can still be restored
     #[arg(long, requires = "domain")]
     pub(crate) removed: bool,
+    /// Only the accounts that nobody has used for this many days
+    #[arg(long, value_name = "DAYS", conflicts_with = "removed", value_parser = clap::value_parser!(u16).range(1..=i64::from(UNUSED_DAYS_MAX)))]
+    pub(crate) unused_days: Option<u16>,
     /// List at most this many accounts of the domain
     #[arg(long, value_name = "COUNT", requires = "domain", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
@@ -234,8 +240,19 @@ async fn list_accounts(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let after = arguments.after;
-    let limit = arguments.limit;
-    let accounts = match &arguments.domain {
+    let period = match arguments.unused_days {
+        Some(days) => Some(
+            service
+                .use_watch()
+                .await?
+                .last_days(days)
+                .map_err(|error| invalid(error.to_string()))?,
+        ),
+        None => None,
+    };
+    // The server does not know which accounts count.
+    let limit = arguments.limit.filter(|_| period.is_none());
+    let mut accounts = match &arguments.domain {
         Some(name) => if arguments.removed {
             service
                 .domain_removed_accounts(name, AccountPage { after, limit })
@@ -246,6 +263,11 @@ async fn list_accounts(
         .map_err(|error| domain::explain(error, name))?,
         None => service.account_list().await?,
     };
+    if let Some(period) = period {
+        let count_max = arguments.limit.and_then(|limit| usize::try_from(limit).ok());
+        let unused = accounts.try_filter(move |info| ready(period.is_unused(info)));
+        accounts = unused.take(count_max.unwrap_or(usize::MAX)).boxed();
+    }
     let views = |info: &AccountInfo| vec![AccountView::from(info)];
     list(accounts, views, COLUMNS, row, format, console).await
 }
@@ -460,6 +482,11 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
         ("Created", account.created.clone()),
     ]);
     fields.extend(account.last_login.clone().map(|time| ("Last login", time)));
+    let later_use = account
+        .last_use
+        .clone()
+        .filter(|_| account.last_use != account.last_login);
+    fields.extend(later_use.map(|time| ("Last use", time)));
     fields.extend(
         account
             .from_source

@@ -47,6 +47,9 @@ pub(crate) struct AccountView {
     /// Accurate to a day; omitted if none is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_login: Option<String>,
+    /// The last login, open session or access by another user; omitted if none is recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_use: Option<String>,
     /// Whether an identity source holds its password; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_source: bool,
@@ -130,6 +133,7 @@ impl From<&AccountInfo> for AccountView {
             aliases: info.aliases.iter().map(ToString::to_string).collect(),
             suspended_by_domain: info.is_suspended_by_domain,
             last_login: info.last_login.map(time),
+            last_use: info.last_use.map(time),
             from_source: info.is_from_source,
             forward: TargetList::from(&info.forwarding.forward.targets).targets,
             protocols: some_protocols(info.login_rules.protocols),

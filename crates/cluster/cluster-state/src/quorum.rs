@@ -103,6 +103,7 @@ impl ClusterState {
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked
+            | Command::WatchUse(_)
             | Command::MarkRolledBack
             | Command::TakeOver(_)
             | Command::ChangeStandbys(..)

@@ -253,6 +253,9 @@ pub struct Account {
     pub forward: ::core::option::Option<Forward>,
     #[prost(message, optional, tag = "284")]
     pub vacation: ::core::option::Option<Vacation>,
+    /// The last login, open session or access by another user, accurate to about a day; absent if none is recorded.
+    #[prost(uint64, optional, tag = "320")]
+    pub last_use: ::core::option::Option<u64>,
 }
 /// Details of an account that was restored from a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1003,6 +1006,16 @@ pub struct DomainAddRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainListRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseWatchRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseWatch {
+    #[prost(uint64, tag = "1")]
+    pub since: u64,
+    /// The present time in the cluster.
+    #[prost(uint64, tag = "2")]
+    pub now: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainRequest {
     #[prost(string, tag = "1")]
@@ -1448,6 +1461,10 @@ pub mod admin {
         super::DomainAccountsRequest,
         crate::call::Streamed<super::Account>,
     > = Method::new("/facteur.admin.v1.Admin/DomainRemovedAccounts");
+    /// Returns since when the use of accounts is recorded.
+    pub const USE_WATCH_SHOW: Method<super::UseWatchRequest, super::UseWatch> = Method::new(
+        "/facteur.admin.v1.Admin/UseWatchShow",
+    );
     /// Creates an address that passes its mail on to several targets.
     pub const TEAM_ADD: Method<super::TeamAddRequest, super::AccountAddResponse> = Method::new(
         "/facteur.admin.v1.Admin/TeamAdd",

@@ -60,7 +60,8 @@ pub(crate) use import::{is_in_use, is_mailbox_in_use, origins_of};
 pub(crate) use inventory::passing_annotations;
 pub use inventory::{inventory, safeguards};
 pub(crate) use login::app_passwords_row;
-pub use login::{app_passwords, last_login, login_rules};
+pub(crate) use login::last_use_row;
+pub use login::{app_passwords, last_login, last_use, login_rules};
 pub use messages::{messages, states, with_records};
 pub(crate) use offload::messages_where;
 pub use offload::{

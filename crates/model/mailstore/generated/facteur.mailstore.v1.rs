@@ -1389,6 +1389,8 @@ pub enum Rejection {
     MembersCrossDomain = 322,
     MemberWasRemoved = 323,
     TeamHasQueuedMail = 324,
+    AccountHasNoLogin = 325,
+    MemberCannotLeave = 326,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1478,6 +1480,8 @@ impl Rejection {
             Self::MembersCrossDomain => "REJECTION_MEMBERS_CROSS_DOMAIN",
             Self::MemberWasRemoved => "REJECTION_MEMBER_WAS_REMOVED",
             Self::TeamHasQueuedMail => "REJECTION_TEAM_HAS_QUEUED_MAIL",
+            Self::AccountHasNoLogin => "REJECTION_ACCOUNT_HAS_NO_LOGIN",
+            Self::MemberCannotLeave => "REJECTION_MEMBER_CANNOT_LEAVE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1564,6 +1568,8 @@ impl Rejection {
             "REJECTION_MEMBERS_CROSS_DOMAIN" => Some(Self::MembersCrossDomain),
             "REJECTION_MEMBER_WAS_REMOVED" => Some(Self::MemberWasRemoved),
             "REJECTION_TEAM_HAS_QUEUED_MAIL" => Some(Self::TeamHasQueuedMail),
+            "REJECTION_ACCOUNT_HAS_NO_LOGIN" => Some(Self::AccountHasNoLogin),
+            "REJECTION_MEMBER_CANNOT_LEAVE" => Some(Self::MemberCannotLeave),
             _ => None,
         }
     }
@@ -2434,6 +2440,8 @@ pub struct AccountInfo {
     pub forwarding: ::core::option::Option<Forwarding>,
     #[prost(message, repeated, tag = "320")]
     pub members: ::prost::alloc::vec::Vec<AccountMember>,
+    #[prost(uint64, optional, tag = "321")]
+    pub last_use: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchProgram {
@@ -3686,7 +3694,7 @@ pub struct NewMailbox {
 /// A change of login rules or app passwords.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoginChange {
-    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<login_change::Kind>,
 }
 /// Nested message and enum types in `LoginChange`.
@@ -3708,6 +3716,9 @@ pub mod login_change {
         /// From feature level 12 on.
         #[prost(message, tag = "6")]
         ChangeRules(super::RulesChange),
+        /// From feature level 16 on: the time of another use.
+        #[prost(uint64, tag = "7")]
+        RecordUse(u64),
     }
 }
 /// Sets the rules that are not kept.
@@ -5103,6 +5114,10 @@ pub struct LinkRow {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LastLoginRow {
+    /// 0 if no login is recorded.
     #[prost(uint64, tag = "1")]
     pub time: u64,
+    /// The last use other than a login of the owner. From feature level 16 on.
+    #[prost(uint64, optional, tag = "2")]
+    pub used: ::core::option::Option<u64>,
 }

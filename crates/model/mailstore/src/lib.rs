@@ -30,6 +30,7 @@ pub mod forwarding;
 pub mod ids;
 pub mod imapsieve_event;
 pub mod import;
+pub mod last_use;
 pub mod limits;
 pub mod links;
 pub mod log_tail;

@@ -238,6 +238,8 @@ pub enum LoginChange {
     RemoveAppPassword(AppPasswordNumber),
     /// Records a login of the owner at this time, unless a later one is known.
     RecordLogin(Timestamp),
+    /// Records another [use](crate::last_use) at this time, unless a later one is known.
+    RecordUse(Timestamp),
 }
 
 /// Why an app password operation failed.

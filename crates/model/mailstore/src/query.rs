@@ -234,6 +234,8 @@ pub struct AccountInfo {
     pub unsettled_address: Option<Address>,
     /// The last login of its owner, accurate to a day; `None` if none is recorded.
     pub last_login: Option<Timestamp>,
+    /// Its [last use](crate::last_use), which may be that login; `None` if none is recorded.
+    pub last_use: Option<Timestamp>,
     /// Whether an identity source holds its password, or the targets of a team address.
     pub is_from_source: bool,
     /// Its forward and vacation reply.

@@ -62,6 +62,9 @@ pub struct Directory {
     /// From feature level 14 on.
     #[prost(message, optional, tag = "23")]
     pub layout: ::core::option::Option<LayoutState>,
+    /// Since when a cluster that was upgraded to feature level 16 records the use of accounts.
+    #[prost(uint64, optional, tag = "24")]
+    pub use_watched_since: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sites {
@@ -210,7 +213,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -302,6 +305,9 @@ pub mod command {
         /// From feature level 14 on.
         #[prost(message, tag = "36")]
         Layout(super::LayoutStep),
+        /// From feature level 16 on.
+        #[prost(uint64, tag = "37")]
+        WatchUse(u64),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

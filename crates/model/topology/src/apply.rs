@@ -131,6 +131,7 @@ impl Topology {
             }
             Command::Layout(step) => self.step_layout(step)?,
             Command::MarkDomainsLinked => self.has_domain_links = true,
+            Command::WatchUse(since) => self.use_watch = self.use_watch.or(Some(since)),
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,
             Command::RenewBucketClaim { found, new } => self.bucket_claim.renew(found, new),

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::{MoveId, SlotSet};
+use mailstore::time::Timestamp;
 use mailstore::{GroupId, Slot};
 use prost::Message as _;
 
@@ -147,6 +148,7 @@ impl From<&Topology> for proto::Directory {
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
             has_domain_links: topology.has_domain_links,
+            use_watched_since: topology.use_watch.map(|since| since.0),
             takeover: topology.takeover.0,
             is_rolled_back: topology.is_rolled_back,
             layout: layout::write(&topology.layout),
@@ -258,6 +260,7 @@ impl TryFrom<proto::Directory> for Topology {
             founding_level: FeatureLevel(wire.founding_level),
             has_domain_index: wire.has_domain_index,
             has_domain_links: wire.has_domain_links,
+            use_watch: wire.use_watched_since.map(Timestamp),
             takeover: Takeover(wire.takeover),
             is_rolled_back: wire.is_rolled_back,
             layout: layout::read(&wire.layout.unwrap_or_default())?,
@@ -418,6 +421,7 @@ impl From<&Command> for proto::Command {
                 Kind::ChangeStandbys(sites::standby_change(*group, *change))
             }
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
+            Command::WatchUse(since) => Kind::WatchUse(since.0),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
                 issuer: issuer.0.to_vec().into(),
                 token: Some(token.into()),
@@ -478,6 +482,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::Reconcile(step) => step.try_into()?,
             Kind::ChangeStandbys(change) => change.try_into()?,
             Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
+            Kind::WatchUse(since) => Self::WatchUse(Timestamp(since)),
             Kind::IssueApiToken(issued) => Self::IssueApiToken(
                 ApiTokenHash(
                     issued.issuer[..]

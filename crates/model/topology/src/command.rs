@@ -4,6 +4,7 @@ use mailstore::GroupId;
 use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::{MoveId, SlotSet};
+use mailstore::time::Timestamp;
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
@@ -83,6 +84,8 @@ pub enum Command {
     MarkDomainsIndexed,
     /// Sets [`Topology::has_domain_links`].
     MarkDomainsLinked,
+    /// Sets [`Topology::use_watch`], unless it is set.
+    WatchUse(Timestamp),
     /// Adds a token on behalf of the one with this hash, which must [cover](ApiToken::covers) it.
     IssueApiToken(ApiTokenHash, ApiToken),
     /// Adds a token for the REST API.
@@ -128,6 +131,7 @@ impl Command {
             Self::SetLacksScram(_) => FeatureLevel::OPTIONAL_SCRAM,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
             Self::RevokeDomain(_) | Self::MarkDomainsLinked => FeatureLevel::CUSTOMER_BORDERS,
+            Self::WatchUse(_) => FeatureLevel::LAST_USE,
             Self::IssueApiToken(..) => FeatureLevel::ISSUED_TOKENS,
             Self::RenewBucketClaim { .. }
             | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel) => {

@@ -7,6 +7,7 @@ pub use mailstore::ClusterId;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::MoveId;
+use mailstore::time::Timestamp;
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupState;
@@ -83,6 +84,20 @@ pub struct Topology {
     pub backup: BackupState,
     /// The recorded leaders, pins and splits.
     pub layout: LayoutState,
+    /// When a node first saw [`FeatureLevel::LAST_USE`] after an upgrade; see [`Topology::use_watched_since`].
+    pub use_watch: Option<Timestamp>,
+}
+
+impl Topology {
+    /// Returns since when every use of an account is recorded, or `None` if that has not begun.
+    #[must_use]
+    pub fn use_watched_since(&self) -> Option<Timestamp> {
+        if self.founding_level >= FeatureLevel::LAST_USE {
+            Some(Timestamp(0))
+        } else {
+            self.use_watch
+        }
+    }
 }
 
 /// A storage node.

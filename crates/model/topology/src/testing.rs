@@ -51,6 +51,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         has_domain_links: false,
+        use_watch: None,
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

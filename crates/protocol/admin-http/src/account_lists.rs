@@ -6,7 +6,8 @@ use axum::http::StatusCode;
 use futures::TryStreamExt;
 use mailstore::account_lists::{ListOrder, ListQuery, Ranking};
 use mailstore::address::Address;
-use mailstore::ports::{AccountLists, TenantAdministration};
+use mailstore::last_use::UNUSED_DAYS_MAX;
+use mailstore::ports::{AccountLists, AccountPage, TenantAdministration};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -18,6 +19,8 @@ use crate::routes::Routes;
 use crate::views::{Account, Page, Time};
 
 const WORDS_MAX: usize = 8;
+/// How many accounts one page of unused ones covers.
+const SCANNED_MAX: usize = 4_000;
 
 /// Selects and orders accounts.
 #[derive(Deserialize, IntoParams)]
@@ -38,6 +41,21 @@ pub(crate) struct AccountFilter {
     limit: Option<u16>,
     /// With an `order`: leave out the accounts that are unavailable, instead of failing.
     partial: Option<bool>,
+}
+
+/// Selects unused accounts.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct UnusedFilter {
+    /// For how many days nobody has used them.
+    #[param(minimum = 1, maximum = 36500, example = 180)]
+    days: u16,
+    /// The `next` of the previous page.
+    after: Option<String>,
+    /// Maximum number of items.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u16>,
 }
 
 #[derive(Clone, Copy, Deserialize, ToSchema)]
@@ -105,6 +123,7 @@ fn not_ready() -> Problem {
 pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_accounts))
+        .routes(routes!(list_unused_accounts))
         .routes(routes!(get_domain_summary))
 }
 
@@ -143,6 +162,50 @@ async fn list_accounts(
     Ok(Json(
         Page::new(items, list.next).with_partial(query.may_be_partial.then_some(list.is_partial)),
     ))
+}
+
+/// List the unused accounts of a domain
+///
+/// They are ordered by id, and have been served and watched for the whole period. A page covers at most 4,000 accounts, so it can
+/// be short or empty although it has a `next`.
+#[utoipa::path(get, path = "/v1/domains/{domain}/unused-accounts", tag = "accounts", params(DomainPath, UnusedFilter),
+    responses((status = 200, description = "One page.", body = Page<Account>)))]
+async fn list_unused_accounts(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+    Query(filter): Query<UnusedFilter>,
+) -> Result<Json<Page<Account>>, Problem> {
+    if !(1..=UNUSED_DAYS_MAX).contains(&filter.days) {
+        return Err(Problem::invalid(format!(
+            "`days` must be from 1 to {UNUSED_DAYS_MAX}"
+        )));
+    }
+    let paging = Paging {
+        after: filter.after,
+        limit: filter.limit,
+    };
+    let limit = usize::from(paging.limit()?);
+    let page = AccountPage {
+        limit: None,
+        ..input::account_page(&paging)?
+    };
+    let mut accounts = ports.domain_accounts(&path.name()?, page).await?;
+    let period = ports.use_watch().await?.last_days(filter.days);
+    let period =
+        period.map_err(|error| Problem::new(StatusCode::CONFLICT, "not_ready", error.to_string()))?;
+    let mut items = Vec::new();
+    let mut scanned = 0;
+    while let Some(info) = accounts.try_next().await? {
+        let id = info.account.id;
+        scanned += 1;
+        if period.is_unused(&info) {
+            items.push(Account::from(info));
+        }
+        if items.len() == limit || scanned == SCANNED_MAX {
+            return Ok(Json(Page::new(items, Some(id.to_string()))));
+        }
+    }
+    Ok(Json(Page::new(items, None)))
 }
 
 /// Show the totals of a domain

@@ -168,6 +168,8 @@ pub(crate) struct Account {
     created: Time,
     /// The last login of its owner, accurate to a day; `null` if none is recorded.
     last_login: Option<Time>,
+    /// The last login, also of a master user, open session or access by another user, accurate to about a day; `null` if none is recorded.
+    last_use: Option<Time>,
     /// Whether an identity source holds its password, and may determine its address and quota.
     from_source: bool,
     protocols: Switches,
@@ -200,6 +202,7 @@ impl From<AccountInfo> for Account {
             },
             created: account.created.into(),
             last_login: info.last_login.map(Time::from),
+            last_use: info.last_use.map(Time::from),
             from_source: info.is_from_source,
             protocols: info.login_rules.protocols.into(),
             networks: info

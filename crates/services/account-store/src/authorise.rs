@@ -76,6 +76,9 @@ impl AccountStore {
                 return Err(StoreError::Unauthorized);
             }
             self.check_standing(caller, &claims).await?;
+            if !is_owner {
+                self.note_use(caller.owner);
+            }
             Ok(self.group_of(caller.owner))
         })
     }

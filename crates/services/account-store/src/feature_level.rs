@@ -197,6 +197,7 @@ fn level_for_accounts(command: &AccountCommand) -> FeatureLevel {
             FeatureLevel::WEBHOOKS
         }
         AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::LAST_LOGIN,
+        AccountCommand::ChangeLogin(LoginChange::RecordUse(_)) => FeatureLevel::LAST_USE,
         AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_) => FeatureLevel::TENANTS,
         AccountCommand::SetRestoration(state) if state.partial_at.is_some() => FeatureLevel::PARTIAL_RESTORES,
         AccountCommand::Create(NewAccount { credentials, .. })

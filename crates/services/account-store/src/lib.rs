@@ -17,6 +17,7 @@ mod extras;
 mod fair_pool;
 mod feature_level;
 mod history;
+mod last_use;
 mod leader_scan;
 mod losses;
 mod mail_log;

@@ -351,6 +351,13 @@ impl SessionRegistry {
         listed
     }
 
+    /// Returns the accounts that have a session.
+    pub fn accounts(&self) -> Vec<AccountId> {
+        let mut accounts = Vec::new();
+        self.for_each_account(|_, account| accounts.push(account));
+        accounts
+    }
+
     /// Counts the sessions.
     pub fn count(&self) -> u64 {
         self.state.lock().sessions.len() as u64

@@ -1,5 +1,6 @@
 //! The store, its components, and the mapping of accounts to groups.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -10,6 +10,7 @@ use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::domain::{
     Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Hosting,
 };
+use mailstore::last_use::UseWatch;
 use mailstore::links::{HeldAddress, Link, LinkKind};
 use mailstore::login::LoginRules;
 use mailstore::members::MemberEntry;
@@ -27,6 +28,8 @@ use crate::creation::{Access, Creation};
 use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
 
 const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
+const NOT_WATCHED: StoreError =
+    StoreError::unavailable("the cluster is about to begin recording the use of accounts");
 const NOT_INDEXED: StoreError =
     StoreError::unavailable("the existing accounts are still being sorted into domains");
 
@@ -131,6 +134,16 @@ impl TenantAdministration for AccountRouter {
             .list_links(name, LinkKind::Removed, page.after.map(Link::Removed))
             .await?;
         Ok(one_page(linked.map_ok(|(_, info)| info), page.limit))
+    }
+
+    async fn use_watch(&self) -> Result<UseWatch, StoreError> {
+        self.check_finalized(FeatureLevel::LAST_USE)?;
+        let known = self.topology().and_then(|access| access.known().get());
+        let since = known.and_then(|known| known.use_watched_since());
+        Ok(UseWatch {
+            since: since.ok_or(NOT_WATCHED)?,
+            now: self.now(),
+        })
     }
 
     async fn domain_aliases(

@@ -98,6 +98,7 @@ mailstore::tenant_calls!(guarded {
     domain_remove(name) = logged(Site, Target::Domain(name));
     domain_accounts(name, page) = quiet(View, Target::Domain(name));
     domain_removed_accounts(name, page) = quiet(View, Target::Domain(name));
+    use_watch() = quiet(View, Target::OwnDomains);
     domain_aliases(name, after, limit) = quiet(View, Target::Domain(name)), then hide_foreign_holders;
     address_show(address) = quiet(View, New(address)), then hide_foreign_holder;
     acl_list(account) = quiet(Site, Account(account));

@@ -39,7 +39,7 @@ const STAFF: &str = "staff.example";
 
 /// The calls of each role, in addition to those of the role before it.
 const READ_ONLY: &str = "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts \
-    domain_removed_accounts domain_aliases domain_teams address_show account_page domain_summary reachable_domains member_list";
+    domain_removed_accounts domain_aliases domain_teams address_show account_page domain_summary reachable_domains member_list use_watch";
 const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set \
     account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
@@ -185,7 +185,7 @@ async fn each_role_makes_its_calls_in_its_domain_only() {
         assert_eq!(allowed(&scoped, OWN).await, names(calls), "{role:?}");
         assert_eq!(
             allowed(&scoped, OTHER).await,
-            names(&["domain_list reachable_domains"]),
+            names(&["domain_list reachable_domains use_watch"]),
             "{role:?}"
         );
     }

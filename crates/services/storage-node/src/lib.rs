@@ -18,6 +18,7 @@ mod expiry;
 mod export;
 mod group_schedule;
 mod inbound;
+mod last_use;
 mod leadership;
 mod leftovers;
 mod login;

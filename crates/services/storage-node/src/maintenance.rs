@@ -181,6 +181,7 @@ impl Node {
         self.spawn_expiry(&mut runner);
         self.spawn_redating(&mut runner);
         self.spawn_domain_jobs(&mut runner, &router);
+        self.spawn_last_use(&mut runner, &router);
         self.spawn_leftover_check(&mut runner, &router);
         let find_targets = self.spawn_target_check(&mut runner, &router);
         self.search.spawn_jobs(&mut runner, &router);

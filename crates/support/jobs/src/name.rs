@@ -87,6 +87,7 @@ job_names! {
     IndexSpace = "index_space", Short;
     Indexing = "indexing", Marked;
     KeyRotation = "key_rotation", LongSteps;
+    LastUse = "last_use", Steps;
     Leaders = "leaders", Short;
     LearnerBackfill = "learner_backfill", Steps;
     OffloadCacheAgeing = "offload_cache_ageing", LongSteps;

@@ -68,6 +68,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         has_domain_links: false,
+        use_watch: None,
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

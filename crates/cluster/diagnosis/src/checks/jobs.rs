@@ -64,6 +64,7 @@ fn explanations(job: JobName) -> (Needs, Option<Check>) {
         | JobName::Expiry
         | JobName::ForwardTargets
         | JobName::GroupSizes
+        | JobName::LastUse
         | JobName::Sweep => (Needs::Leaders, None),
         JobName::BackupLog | JobName::BackupLogHeads | JobName::BackupRuns => {
             (Needs::Leaders, Some(Check::Backups))

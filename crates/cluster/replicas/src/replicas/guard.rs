@@ -64,6 +64,7 @@ impl Replicas {
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked
+            | Command::WatchUse(_)
             | Command::MarkRolledBack
             | Command::Reconcile(..)
             | Command::Backup(_)

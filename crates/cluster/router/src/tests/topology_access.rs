@@ -55,6 +55,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         has_domain_links: false,
+        use_watch: None,
         layout: Default::default(),
         api_tokens: Default::default(),
         bucket_claim: Default::default(),

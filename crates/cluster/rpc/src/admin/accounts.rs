@@ -168,6 +168,7 @@ impl Wire<proto::Account> for AccountInfo {
             app_passwords: self.app_passwords.into_wire(),
             suspended_by_domain: self.is_suspended_by_domain,
             last_login: self.last_login.into_wire(),
+            last_use: self.last_use.into_wire(),
             from_source: self.is_from_source,
             team,
             forward: (!forward.targets.is_empty()).then(|| forward.into_wire()),
@@ -209,6 +210,7 @@ impl Wire<proto::Account> for AccountInfo {
             domain_policy: DomainPolicy::default(),
             is_suspended_by_domain: wire.suspended_by_domain,
             last_login: Wire::from_wire(wire.last_login)?,
+            last_use: Wire::from_wire(wire.last_use)?,
             is_from_source: wire.from_source,
             members: Members::new(),
             forwarding: Forwarding {

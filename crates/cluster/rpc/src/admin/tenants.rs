@@ -20,6 +20,7 @@ mailstore::tenant_calls!(admin_service {
     domain_remove(name) = admin::DOMAIN_REMOVE(DomainRequest { name });
     domain_accounts(name, page) as Items = admin::DOMAIN_ACCOUNTS((name, page));
     domain_removed_accounts(name, page) as Items = admin::DOMAIN_REMOVED_ACCOUNTS((name, page));
+    use_watch() = admin::USE_WATCH_SHOW(UseWatchRequest {});
     domain_aliases(name, after, limit) as Items = admin::DOMAIN_ALIASES(DomainAliasesRequest { name, after, limit });
     address_show(address) = admin::ADDRESS_SHOW(AddressOwnerRequest { address });
     acl_list(account) as Collected = admin::ACL_LIST(account);
@@ -42,6 +43,7 @@ messages! {
     HeldAddress => HeldAddress { address, is_alias => alias, holder };
     Holder => Holder { id, address, is_team => team, is_removed => removed };
     SharedAccountAdd => SharedAccountAddRequest { address as NewAddress, members, limits, idempotency_key };
+    UseWatch => UseWatch { since, now };
     MemberEntry => MemberEntry { account => id, address, state };
     AclEntry => AclEntry { mailbox, to => address, rights, denied, is_blocked => blocked };
     (AccountSelector, AclChange) [(account, AclChange { mailbox, to, rights, denied })]

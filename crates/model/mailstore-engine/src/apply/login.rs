@@ -3,7 +3,7 @@
 use super::Abort;
 use super::workspace::Workspace;
 use crate::layout::key;
-use crate::layout::login::{AppPasswords, encode_last_login, encode_rules};
+use crate::layout::login::{AppPasswords, encode_rules};
 use crate::read;
 use mailstore::Rejection;
 use mailstore::border::{AccountMarks, BorderError};
@@ -20,8 +20,15 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &LoginChange) -> Result<(
             set_rules(work, &change.applied_to(&read::login_rules(work.stored())?))
         }
         LoginChange::RecordLogin(time) => {
-            let last = read::last_login(work.stored())?.map_or(*time, |last| last.max(*time));
-            work.put(key::LAST_LOGIN.to_vec(), encode_last_login(last));
+            let mut last = read::last_use_row(work.stored())?;
+            last.login = last.login.max(Some(*time));
+            work.put(key::LAST_LOGIN.to_vec(), last.encode());
+            Ok(())
+        }
+        LoginChange::RecordUse(time) => {
+            let mut last = read::last_use_row(work.stored())?;
+            last.other = last.other.max(Some(*time));
+            work.put(key::LAST_LOGIN.to_vec(), last.encode());
             Ok(())
         }
         LoginChange::AddAppPassword(new) => add(work, new),

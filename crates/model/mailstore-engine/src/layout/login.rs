@@ -42,10 +42,32 @@ impl AppPasswords {
     }
 }
 
-pub(crate) fn encode_last_login(time: Timestamp) -> Bytes {
-    write(&proto::LastLoginRow { time: time.0 })
+/// When an account was last used.
+#[derive(Default)]
+pub(crate) struct LastUse {
+    /// The last login of its owner.
+    pub(crate) login: Option<Timestamp>,
+    /// The last other use.
+    pub(crate) other: Option<Timestamp>,
 }
 
-pub(crate) fn decode_last_login(bytes: &Bytes) -> Result<Timestamp, DecodeError> {
-    read::<proto::LastLoginRow>(bytes).map(|row| Timestamp(row.time))
+impl LastUse {
+    pub(crate) fn encode(&self) -> Bytes {
+        write(&proto::LastLoginRow {
+            time: self.login.map_or(0, |time| time.0),
+            used: self.other.map(|time| time.0),
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::LastLoginRow = read(bytes)?;
+        Ok(Self {
+            login: (row.time != 0 || row.used.is_none()).then_some(Timestamp(row.time)),
+            other: row.used.map(Timestamp),
+        })
+    }
+
+    pub(crate) fn latest(&self) -> Option<Timestamp> {
+        self.login.max(self.other)
+    }
 }

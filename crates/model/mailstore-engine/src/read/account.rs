@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ReadError, app_passwords, forwarding, last_login, login_rules, members};
+use super::{ReadError, app_passwords, forwarding, last_use_row, login_rules, members};
 use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters, NameRow, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys as rows_of_keys, key, slots};
@@ -74,6 +74,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
     for password in &mut app_passwords {
         password.credentials = Default::default();
     }
+    let last_use = last_use_row(rows)?;
     Ok(Some(AccountInfo {
         mailboxes: counters.mailboxes,
         domain_policy: profile.domain_policy,
@@ -84,7 +85,8 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         login_rules: login_rules(rows)?,
         app_passwords,
         source_key,
-        last_login: last_login(rows)?,
+        last_login: last_use.login,
+        last_use: last_use.latest(),
         is_from_source,
         forwarding: forwarding(rows)?,
         members: members(rows)?,

@@ -2,7 +2,7 @@
 
 use super::ReadError;
 use crate::layout::key;
-use crate::layout::login::{AppPasswords, decode_last_login, decode_rules};
+use crate::layout::login::{AppPasswords, LastUse, decode_rules};
 use crate::rows::ReadRows;
 use mailstore::login::{AppPassword, LoginRules};
 use mailstore::time::Timestamp;
@@ -36,6 +36,19 @@ pub(crate) fn app_passwords_row(rows: &dyn ReadRows) -> Result<AppPasswords, Rea
 /// # Errors
 /// If the tables cannot be read.
 pub fn last_login(rows: &dyn ReadRows) -> Result<Option<Timestamp>, ReadError> {
+    Ok(last_use_row(rows)?.login)
+}
+
+/// Returns the time of the last recorded [use](mailstore::last_use).
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn last_use(rows: &dyn ReadRows) -> Result<Option<Timestamp>, ReadError> {
+    Ok(last_use_row(rows)?.latest())
+}
+
+pub(crate) fn last_use_row(rows: &dyn ReadRows) -> Result<LastUse, ReadError> {
     let row = rows.get(key::LAST_LOGIN)?;
-    Ok(row.map(|row| decode_last_login(&row)).transpose()?)
+    let row = row.map(|row| LastUse::decode(&row)).transpose()?;
+    Ok(row.unwrap_or_default())
 }

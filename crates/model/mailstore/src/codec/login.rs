@@ -87,6 +87,7 @@ impl From<&LoginChange> for proto::LoginChange {
             LoginChange::RecordAppPasswordUse(number) => Kind::NoteAppPassword(number.0),
             LoginChange::RemoveAppPassword(number) => Kind::RemoveAppPassword(number.0),
             LoginChange::RecordLogin(time) => Kind::RecordLogin(time.0),
+            LoginChange::RecordUse(time) => Kind::RecordUse(time.0),
         };
         Self { kind: Some(kind) }
     }
@@ -112,6 +113,7 @@ impl TryFrom<proto::LoginChange> for LoginChange {
             Kind::NoteAppPassword(number) => Self::RecordAppPasswordUse(AppPasswordNumber(number)),
             Kind::RemoveAppPassword(number) => Self::RemoveAppPassword(AppPasswordNumber(number)),
             Kind::RecordLogin(time) => Self::RecordLogin(Timestamp(time)),
+            Kind::RecordUse(time) => Self::RecordUse(Timestamp(time)),
         })
     }
 }

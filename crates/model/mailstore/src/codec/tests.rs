@@ -201,7 +201,7 @@ proptest! {
         let info = query::AccountInfo {
             unsettled_address: aliases.first().cloned(),
             account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
-            is_suspended_by_domain: !is_suspended, forwarding: Default::default(), members, is_from_source: false,  last_login: None,};
+            is_suspended_by_domain: !is_suspended, forwarding: Default::default(), members, is_from_source: false, last_login: None, last_use: None,};
         check(&info, encode_account_info, decode_account_info);
     }
 

@@ -10,6 +10,7 @@ pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
 pub use crate::domain::{DomainLookup, Member};
 pub use crate::error::StoreError;
 pub use crate::ids::{AccountId, GroupId};
+pub use crate::last_use::UseWatch;
 pub use crate::links::HeldAddress;
 pub use crate::links::{Link, LinkKey, LinkKind};
 pub use crate::members::MemberEntry;
@@ -117,6 +118,12 @@ port! {
         /// As [`domain_accounts`](Self::domain_accounts).
         async fn domain_removed_accounts(&self, name: &DomainName, page: AccountPage)
             -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+
+        /// Returns since when the [use](crate::last_use) of accounts is recorded.
+        ///
+        /// # Errors
+        /// [`NOT_FINALIZED`](crate::support::NOT_FINALIZED) if that has not begun.
+        async fn use_watch(&self) -> Result<UseWatch, StoreError>;
 
         /// Lists up to `limit` aliases in a domain, whichever accounts have them. The order is fixed, but means nothing.
         ///

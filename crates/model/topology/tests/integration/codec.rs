@@ -134,6 +134,7 @@ fn topology() -> Topology {
         founding_level: FeatureLevel(0),
         has_domain_index: false,
         has_domain_links: false,
+        use_watch: None,
         layout: layout(),
         takeover: Default::default(),
         is_rolled_back: false,

@@ -73,6 +73,7 @@ impl Model {
             founding_level: level,
             has_domain_index: true,
             has_domain_links: true,
+            use_watch: None,
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
             takeover: Default::default(),

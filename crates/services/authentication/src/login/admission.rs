@@ -91,6 +91,7 @@ impl PendingLogin<'_> {
                 .await;
         }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
+            self.authenticator.store.note_use(account.id);
             return self.act_for_another(account.credentials_version, additional);
         }
         let backend = account

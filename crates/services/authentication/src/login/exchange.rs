@@ -9,6 +9,7 @@ use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::backend::BackendServer;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::last_use::RECORD_INTERVAL;
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginChange};
 use mailstore::ports::{LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome, SecretChange};
 use mailstore::time::Timestamp;
@@ -23,7 +24,6 @@ use topology::FeatureLevel;
 
 use super::admission::{PendingLogin, account_at};
 use super::attempt::{Attempt, Findings};
-use super::last_login::USE_INTERVAL;
 use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
@@ -379,7 +379,7 @@ impl LoginExchange {
                 .used
                 .map(|used| Duration::from_millis(now.0.saturating_sub(used.0)));
             password.number == number
-                && since_recorded.is_none_or(|since_recorded| since_recorded >= USE_INTERVAL)
+                && since_recorded.is_none_or(|since_recorded| since_recorded >= RECORD_INTERVAL)
         };
         if !own.app_passwords.iter().any(is_due) {
             return;

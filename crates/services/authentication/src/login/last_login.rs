@@ -1,20 +1,19 @@
-//! Records the logins of an account's owner, with at most one entry a day, and renumbers its messages after a takeover.
+//! Records the logins to an account, with at most one entry a day of each kind, and renumbers its messages after a takeover.
 
 use std::time::Duration;
 
 use account_store::AccountStore;
 use async_trait::async_trait;
 use bytes::Bytes;
+use mailstore::StoreError;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::last_use::RECORD_INTERVAL;
 use mailstore::login::LoginChange;
 use mailstore::numbering::NumberingCommand;
-use mailstore::ports::{SaslExchange, SaslOutcome};
-use mailstore::{AccountId, StoreError};
+use mailstore::ports::{Login, SaslExchange, SaslOutcome};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
-/// How old the recorded use of an account or app password may become.
-pub(super) const USE_INTERVAL: Duration = Duration::from_hours(24);
 /// How long a login waits for its record.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -31,22 +30,29 @@ impl SaslExchange for Recorded {
         let outcome = self.exchange.respond(message).await?;
         Box::pin(self.attempt.count(&self.store, &outcome)).await;
         if let SaslOutcome::Success { login, .. } = &outcome
-            && login.master.is_none()
             && self.store.feature_level() >= FeatureLevel::LAST_LOGIN
-            && let Ok(Err(error)) = tokio::time::timeout(WAIT_MAX, record(&self.store, login.account)).await
+            && !matches!(
+                tokio::time::timeout(WAIT_MAX, record(&self.store, login)).await,
+                Ok(Ok(()))
+            )
         {
-            tracing::debug!(account = %login.account, %error, "failed to record a login; the next one tries again");
+            tracing::debug!(account = %login.account, "failed to record a login; it is recorded as a use in the background");
+            self.store.note_use(login.account);
         }
         Ok(outcome)
     }
 }
 
-async fn record(store: &AccountStore, account: AccountId) -> Result<(), StoreError> {
+async fn record(store: &AccountStore, login: &Login) -> Result<(), StoreError> {
+    let account = login.account;
+    if login.master.is_some() {
+        return store.record_use(account).await;
+    }
     let now = store.steady_now();
     let due = store.read_account(account, move |rows| {
         // A user of a backend may have no account.
         let is_due = match read::last_login(rows)? {
-            Some(last) => last.after(USE_INTERVAL) <= now,
+            Some(last) => last.after(RECORD_INTERVAL) <= now,
             None => read::is_active(rows)?,
         };
         let renumber =

@@ -148,7 +148,7 @@ impl Restorer {
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
             // An alias that the first restore could not add looks the same as one that was removed here. Of two times, the later wins.
             if is_untouched
-                || matches!(what, Setting::LastLogin | Setting::Secured)
+                || matches!(what, Setting::LastLogin | Setting::LastUse | Setting::Secured)
                 || matches!(part, Part::Alias(_))
                 // The account refuses a member who has been removed here.
                 || matches!(part, Part::Member(..))

@@ -161,6 +161,7 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
     let AccountInfo {
         account,
         last_login,
+        last_use,
         is_from_source,
         forwarding,
         members,
@@ -180,6 +181,12 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         add(
             Setting::LastLogin,
             AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)),
+        );
+    }
+    if let Some(time) = last_use.filter(|_| last_use > last_login) {
+        add(
+            Setting::LastUse,
+            AccountCommand::ChangeLogin(LoginChange::RecordUse(time)),
         );
     }
     let off = account.marks.protocols_of_customer();

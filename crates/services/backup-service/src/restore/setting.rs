@@ -36,6 +36,7 @@ pub(super) enum Setting {
     Suspension,
     Secured,
     LastLogin,
+    LastUse,
     Quota,
     SendingLimit,
     Alias(Address),
@@ -81,7 +82,7 @@ impl Setting {
             | Self::Annotation(..) => Some(Stage::Settings),
             // After a cutover, users must find their mail.
             Self::Home => Some(Stage::Mail),
-            Self::Secured | Self::LastLogin | Self::Rights(..) | Self::Member(..) => None,
+            Self::Secured | Self::LastLogin | Self::LastUse | Self::Rights(..) | Self::Member(..) => None,
         }
     }
 
@@ -106,6 +107,7 @@ impl Setting {
             | Self::Suspension
             | Self::Secured
             | Self::LastLogin
+            | Self::LastUse
             | Self::Quota
             | Self::SendingLimit
             | Self::Alias(_)
@@ -156,6 +158,7 @@ impl Setting {
             | Self::CustomerProtocols
             | Self::Secured
             | Self::LastLogin
+            | Self::LastUse
             | Self::Quota
             | Self::Alias(_)
             | Self::Home
@@ -177,6 +180,7 @@ impl fmt::Display for Setting {
             Self::Suspension => write!(formatter, "suspension"),
             Self::Secured => write!(formatter, "time of securing"),
             Self::LastLogin => write!(formatter, "last login"),
+            Self::LastUse => write!(formatter, "last use"),
             Self::Quota => write!(formatter, "quota"),
             Self::SendingLimit => write!(formatter, "sending limit"),
             Self::Alias(alias) => write!(formatter, "alias {alias}"),

@@ -476,3 +476,25 @@ async fn securing_an_account_ends_the_tokens_of_earlier_logins() {
     }
     assert_eq!(by_token(&router, DEMO, WEBMAIL).await, Ok(DEMO.to_owned()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn master_login_is_a_use_of_both_accounts_and_no_login_of_the_owner() {
+    let world = world(3).await;
+    let router = world.router();
+    let work = async {
+        by_password(&router, DEMO, WEBMAIL, PASSWORD)
+            .await
+            .expect("a login");
+        tokio::time::sleep(Duration::from_mins(2)).await;
+        for (user, is_used) in [(DEMO, true), (WEBMAIL, true), (OTHER, false)] {
+            let account = by_address(user);
+            let info = router.account_show(&account).await.expect("an account");
+            assert_eq!(
+                (info.last_use.is_some(), info.last_login),
+                (is_used, None),
+                "{user}"
+            );
+        }
+    };
+    world.with_maintenance(work).await;
+}

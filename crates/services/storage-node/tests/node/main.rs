@@ -34,6 +34,7 @@ mod imapsieve;
 mod imports;
 mod internals;
 mod jmap;
+mod last_use;
 mod listings;
 mod login;
 mod mailboxes;

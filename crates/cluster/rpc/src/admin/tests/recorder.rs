@@ -103,6 +103,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
         },
         is_from_source: true,
         last_login: Some(Timestamp(8)),
+        last_use: Some(Timestamp(9)),
     }
 }
 

@@ -5,6 +5,7 @@ use futures::{StreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::domain::{Domain, DomainChange, DomainError, DomainName, DomainSettings};
+use mailstore::last_use::UseWatch;
 use mailstore::links::{HeldAddress, Holder};
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::members::{MemberEntry, MemberState};
@@ -21,6 +22,11 @@ use mailstore::{AccountId, StoreError};
 
 use super::recorder::{Recorder, account, address, demo};
 use super::{DEMO, Fixture};
+
+const WATCH: UseWatch = UseWatch {
+    since: Timestamp(1),
+    now: Timestamp(2),
+};
 
 fn domain() -> Domain {
     Domain {
@@ -122,6 +128,10 @@ impl TenantAdministration for Recorder {
     ) -> Result<BoxStream<Result<HeldAddress, StoreError>>, StoreError> {
         self.record(format!("aliases {name} {after:?} {limit:?}")).await;
         Ok(stream::iter([Ok(held())]).boxed())
+    }
+
+    async fn use_watch(&self) -> Result<UseWatch, StoreError> {
+        Ok(WATCH)
     }
 
     async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError> {
@@ -246,6 +256,7 @@ async fn portal_calls_round_trip() {
         0
     );
     served.assert_called(&format!("removed {name} {page:?}")).await;
+    assert_eq!(client.use_watch().await, Ok(WATCH));
     let after = Some(held().address);
     let aliases = client
         .domain_aliases(&name, after.clone(), Some(2))

@@ -119,7 +119,9 @@ fn of_login(change: &LoginChange) -> Option<Item> {
             Some(item(Kind::AppPassword, &format!("added: {}", new.name.as_str())))
         }
         LoginChange::RemoveAppPassword(_) => Some(item(Kind::AppPassword, "removed")),
-        LoginChange::RecordAppPasswordUse(_) | LoginChange::RecordLogin(_) => None,
+        LoginChange::RecordAppPasswordUse(_) | LoginChange::RecordLogin(_) | LoginChange::RecordUse(_) => {
+            None
+        }
     }
 }
 

@@ -244,6 +244,7 @@ fn login_change() -> impl Strategy<Value = LoginChange> {
             })
         }),
         time().prop_map(LoginChange::RecordLogin),
+        time().prop_map(LoginChange::RecordUse),
         new.prop_map(LoginChange::AddAppPassword),
         any::<u32>().prop_map(|number| LoginChange::RecordAppPasswordUse(AppPasswordNumber(number))),
         any::<u32>().prop_map(|number| LoginChange::RemoveAppPassword(AppPasswordNumber(number))),

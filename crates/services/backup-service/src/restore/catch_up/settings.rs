@@ -157,7 +157,7 @@ pub(super) fn settings_of(
     counterparts: &Counterparts,
 ) -> Result<Parts, StoreError> {
     let mut parts = parts_of(rows, target, false, counterparts)?;
-    parts.retain(|(name, _)| !matches!(name, Setting::LastLogin | Setting::Rights(..)));
+    parts.retain(|(name, _)| !matches!(name, Setting::LastLogin | Setting::LastUse | Setting::Rights(..)));
     for (main, addition) in [
         (Setting::Password, Setting::TemporaryPassword),
         (Setting::LoginRules, Setting::CustomerProtocols),

@@ -1,0 +1,92 @@
+//! Records the [uses](mailstore::last_use) that are no login: open sessions, and accesses by other users.
+
+use std::time::Duration;
+
+use accounts::AccountRouter;
+use async_trait::async_trait;
+use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
+use mailstore::last_use::SESSION_CHECK_INTERVAL;
+use mailstore::{ErrorKind, StoreError};
+use replicas::{GroupFailures, is_not_here};
+use tokio::time::Instant;
+use topology::{Command, FeatureLevel};
+
+use crate::node::Node;
+
+/// The pause between rounds. A change of leader loses the accesses of this time, and the next access makes up for them.
+const PAUSE: Duration = Duration::from_mins(1);
+const SCHEDULE: Schedule = Schedule::new(JobName::LastUse, EARLY_RETRY, PAUSE).starting_after(PAUSE);
+/// The sessions have returned by then after a start.
+const FIRST_SESSION_CHECK: Duration = Duration::from_mins(10);
+
+struct LastUse {
+    node: Node,
+    router: AccountRouter,
+    next_session_check: Instant,
+}
+
+impl Node {
+    pub(crate) fn spawn_last_use(&self, runner: &mut Runner, router: &AccountRouter) {
+        let job = LastUse {
+            node: self.clone(),
+            router: router.clone(),
+            next_session_check: Instant::now() + FIRST_SESSION_CHECK,
+        };
+        runner.spawn(SCHEDULE, job);
+    }
+}
+
+#[async_trait]
+impl Job for LastUse {
+    async fn round(&mut self) -> Round {
+        let store = &self.node.store;
+        let mut used = store.take_used();
+        if store.feature_level() < FeatureLevel::LAST_USE {
+            return Ok(PAUSE);
+        }
+        if Instant::now() >= self.next_session_check {
+            self.next_session_check = Instant::now() + SESSION_CHECK_INTERVAL;
+            used.extend(store.sessions().accounts());
+        }
+        let mut failures = GroupFailures::default();
+        for account in used {
+            let group = store.group_of(account);
+            if !store.replication().leads(group) {
+                continue;
+            }
+            match store.record_use(account).await {
+                // The account has been removed, or has moved.
+                Err(error) if error.kind() == ErrorKind::Client || is_not_here(&error) => {}
+                Err(error) => {
+                    store.note_use(account);
+                    failures.note(group, Err(error));
+                }
+                Ok(()) => {}
+            }
+        }
+        self.begin_watch().await?;
+        failures.into_round(PAUSE)
+    }
+}
+
+impl LastUse {
+    /// Notes in the topology of an upgraded cluster that uses are recorded from now on.
+    async fn begin_watch(&self) -> Result<(), StoreError> {
+        let Some(access) = self.router.topology() else {
+            return Ok(());
+        };
+        if access
+            .known()
+            .get()
+            .is_none_or(|known| known.use_watched_since().is_some())
+        {
+            return Ok(());
+        }
+        let begun = access
+            .submit_and_learn(&Command::WatchUse(self.node.store.steady_now()))
+            .await?;
+        begun.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
+        tracing::info!("the use of accounts is recorded from now on");
+        Ok(())
+    }
+}

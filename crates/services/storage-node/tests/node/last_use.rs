@@ -1,0 +1,172 @@
+//! The time of an account's last use, and the list of unused accounts.
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use mailstore::last_use::UseWatch;
+use mailstore::ports::{AccountPage, Administration, TenantAdministration};
+use mailstore::time::Timestamp;
+use simulation::log_in;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use topology::{FeatureLevel, Topology};
+
+use crate::customers::Site;
+use crate::domains::domain;
+use crate::members::{SUPPORT, shared_account};
+use crate::sharing_fixture::{ImapClient, PROXY};
+use crate::support::{PASSWORD, by_address};
+use crate::teams::{ANNA, BEN};
+
+const DAY: Duration = Duration::from_hours(24);
+/// Longer than the pause of the job that records uses.
+const ROUND: Duration = Duration::from_mins(2);
+
+/// Returns the local parts of the accounts that have been unused for some days, or the refusal.
+async fn unused(site: &Site, days: u16) -> Result<Vec<String>, String> {
+    let known = site.router.topology().expect("a client").known();
+    known.learn(Topology::clone(&site.world.topology().expect("a topology")));
+    let watch = site.router.use_watch().await.map_err(|error| error.to_string())?;
+    let period = watch.last_days(days).map_err(|error| error.to_string())?;
+    let name = domain("example.org");
+    let accounts = site.router.domain_accounts(&name, AccountPage::default()).await;
+    let accounts: Vec<_> = accounts.expect("a list").try_collect().await.expect("accounts");
+    let unused = accounts.iter().filter(|info| period.is_unused(info));
+    let mut names: Vec<_> = unused
+        .map(|info| info.account.address.local_part().to_owned())
+        .collect();
+    names.sort();
+    Ok(names)
+}
+
+async fn site(level: FeatureLevel) -> Site {
+    let site = Site::new(1, 1, level).await;
+    for user in [ANNA, BEN] {
+        site.world.add_account(user, PASSWORD).await.expect("an account");
+    }
+    site.world.start_proxy(PROXY);
+    site
+}
+
+#[tokio::test(start_paused = true)]
+async fn login_and_access_of_a_member_are_uses() {
+    let site = site(FeatureLevel::NEWEST).await;
+    let work = async {
+        let added = site.router.shared_account_add(shared_account(SUPPORT, &[ANNA]));
+        added.await.expect("an account");
+        assert_eq!(unused(&site, 1).await.expect("a list"), [""; 0], "they are new");
+        site.world.skip(DAY * 40);
+        sleep(ROUND).await;
+        assert_eq!(
+            unused(&site, 30).await.expect("a list"),
+            ["anna", "ben", "support"]
+        );
+        let mut anna = ImapClient::log_in(&site.world, ANNA).await;
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["ben", "support"]);
+        anna.ok(&format!("SELECT \"Other Users/{SUPPORT}/INBOX\"")).await;
+        sleep(ROUND).await;
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["ben"]);
+
+        let shown = async || {
+            site.router
+                .account_show(&by_address(SUPPORT))
+                .await
+                .expect("the account")
+        };
+        let first = shown().await;
+        assert_eq!(first.last_login, None);
+        anna.ok(&format!("STATUS \"Other Users/{SUPPORT}/INBOX\" (MESSAGES)"))
+            .await;
+        sleep(ROUND).await;
+        assert_eq!(shown().await.last_use, first.last_use, "one write a day");
+    };
+    site.world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_session_is_a_use() {
+    let site = site(FeatureLevel::NEWEST).await;
+    let work = async {
+        for user in [ANNA, BEN] {
+            log_in(&site.router, user, PASSWORD)
+                .await
+                .expect("a response")
+                .expect("a login");
+        }
+        // Those sessions have no proxy, and expire. The next login comes too early to be recorded.
+        sleep(ROUND * 2).await;
+        site.world.skip(DAY - ROUND * 3);
+        let mut anna = ImapClient::log_in(&site.world, ANNA).await;
+        sleep(ROUND * 5).await;
+        anna.ok("LOGOUT").await;
+        for (user, is_renewed) in [(ANNA, true), (BEN, false)] {
+            let info = site
+                .router
+                .account_show(&by_address(user))
+                .await
+                .expect("the account");
+            assert_eq!(info.last_use > info.last_login, is_renewed, "{user}");
+        }
+        site.world.skip(DAY * 40);
+        assert_eq!(unused(&site, 38).await.expect("a list"), ["anna", "ben"]);
+        assert_eq!(
+            unused(&site, 39).await.expect("a list"),
+            ["ben"],
+            "a record can be a day old"
+        );
+    };
+    site.world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn list_is_refused_until_the_upgrade_is_finalized() {
+    let site = site(FeatureLevel::VERSION_0_5).await;
+    site.world.skip(DAY * 100);
+    assert!(unused(&site, 30).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgraded_cluster_notes_when_the_watch_begins() {
+    let site = site(FeatureLevel::NEWEST).await;
+    let upgraded = Topology {
+        founding_level: FeatureLevel::VERSION_0_5,
+        ..Topology::clone(&site.world.topology().expect("a topology"))
+    };
+    assert_eq!(upgraded.use_watched_since(), None);
+    let access = site.world.administrator();
+    access.known().learn(upgraded);
+    let router = site
+        .world
+        .router()
+        .map_router(|router| router.with_topology(access));
+    let before = router.now();
+    let jobs = site
+        .world
+        .first_running()
+        .node
+        .clone()
+        .maintain(router, CancellationToken::new());
+    timeout(ROUND, Box::pin(jobs)).await.expect_err("the jobs go on");
+    let since = site
+        .world
+        .topology()
+        .expect("a topology")
+        .use_watch
+        .expect("a time");
+    assert!((before..=before.after(ROUND)).contains(&since));
+}
+
+#[test]
+fn period_must_have_been_watched() {
+    let since = Timestamp(1_700_000_000_000);
+    let after = |time| {
+        UseWatch {
+            since,
+            now: since.after(time),
+        }
+        .last_days(30)
+    };
+    let refusal = after(DAY * 30 - ROUND).expect_err("a refusal").to_string();
+    assert!(refusal.contains("only 29 days"), "{refusal}");
+    assert!(after(DAY * 30).is_ok());
+}
