@@ -15,19 +15,25 @@ pub async fn report_hang<T>(work: impl Future<Output = T>, on_hang: impl FnOnce(
     let limit = Progress::Steps.hung_after();
     let progressed = Mutex::new(Instant::now());
     let deadline = || *progressed.lock() + limit;
-    let mut work = pin!(work);
-    // The set polls its future only when that has been woken, and not for the timer.
-    let mut woken = FuturesUnordered::new();
-    woken.push(poll_fn(|context| {
-        *progressed.lock() = Instant::now();
-        work.as_mut().poll(context)
-    }));
+    let mut work = pin!(with_steps(work, || *progressed.lock() = Instant::now()));
     while Instant::now() < deadline() {
-        if let Ok(done) = timeout_at(deadline(), woken.next()).await {
-            return done.expect("invariant: the set has a future");
+        if let Ok(done) = timeout_at(deadline(), work.as_mut()).await {
+            return done;
         }
     }
     on_hang();
+    work.await
+}
+
+/// Runs `work`, and calls `on_step` whenever something that it awaits wakes it.
+pub(crate) async fn with_steps<T>(work: impl Future<Output = T>, mut on_step: impl FnMut()) -> T {
+    let mut work = pin!(work);
+    // The set polls its future only when that has been woken, and not whenever another future of the same task is.
+    let mut woken = FuturesUnordered::new();
+    woken.push(poll_fn(|context| {
+        on_step();
+        work.as_mut().poll(context)
+    }));
     woken.next().await.expect("invariant: the set has a future")
 }
 

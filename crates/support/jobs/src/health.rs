@@ -1,17 +1,14 @@
 //! Remembers which jobs fail or hang, and logs them.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::hang::with_steps;
 use crate::job::RoundError;
 use crate::name::{JobName, Progress};
 
@@ -102,14 +99,7 @@ impl JobHealth {
 
     /// Runs `work`, and notes progress of the job's round whenever something that `work` awaits wakes it.
     pub async fn count_steps<T>(&self, job: JobName, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        // The set polls its future only when that has been woken, and not whenever another future of the same task is.
-        let mut woken = FuturesUnordered::new();
-        woken.push(poll_fn(|context| {
-            self.note_progress(job);
-            work.as_mut().poll(context)
-        }));
-        woken.next().await.expect("invariant: the set has a future")
+        with_steps(work, || self.note_progress(job)).await
     }
 
     /// Logs the jobs that hang, or that wait long for their retry. Never returns.
