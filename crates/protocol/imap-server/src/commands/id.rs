@@ -24,8 +24,7 @@ const NEEDS_NUMBERS: &str = "Microsoft Office 365";
 /// describes its user, not the client software.
 pub(super) fn id(connection: &mut Connection, fields: &[(String, Option<String>)]) -> Completion {
     let field = |name: &str| {
-        let found = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
-        let value = found.and_then(|(_, value)| value.as_deref()).unwrap_or_default();
+        let value = value_of(fields, name).unwrap_or_default();
         value.chars().take(LOGGED_BYTES_MAX).collect::<String>()
     };
     tracing::debug!(name = field("name"), version = field("version"), "client sent ID");
@@ -48,6 +47,13 @@ pub(super) fn id(connection: &mut Connection, fields: &[(String, Option<String>)
     Completion::ok("Pleased to meet you")
 }
 
+fn value_of<'a>(fields: &'a [(String, Option<String>)], name: &str) -> Option<&'a str> {
+    let (_, value) = fields
+        .iter()
+        .find(|(field, _)| field.eq_ignore_ascii_case(name))?;
+    value.as_deref()
+}
+
 /// Attributes the connection, in limits and logs, to the originating address that a trusted webmail supplies.
 fn apply_originating_ip(connection: &mut Connection, fields: &[(String, Option<String>)]) {
     let services = &connection.services;
@@ -55,17 +61,13 @@ fn apply_originating_ip(connection: &mut Connection, fields: &[(String, Option<S
     if connection.session.login.is_some() || !trusted {
         return;
     }
-    let field = |name: &str| {
-        let found = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
-        found.and_then(|(_, value)| value.as_deref())
-    };
-    if let Some(address) = field(CLIENT_ADDRESS).and_then(|address| address.parse().ok()) {
+    if let Some(address) = value_of(fields, CLIENT_ADDRESS).and_then(|address| address.parse().ok()) {
         // The hop from the webmail to this server is unchanged.
         let client = Client {
             is_local: connection.peer.is_local,
             ..services.connections.admission.networks().client(address)
         };
-        let client = client.at_port(field(CLIENT_PORT).and_then(|port| port.parse().ok()));
+        let client = client.at_port(value_of(fields, CLIENT_PORT).and_then(|port| port.parse().ok()));
         let named_by = std::mem::replace(&mut connection.peer, client);
         // The named client may itself be a webmail and name another address.
         connection.webmail.get_or_insert(named_by);
