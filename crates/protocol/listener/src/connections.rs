@@ -88,6 +88,7 @@ impl Connections {
             match accepted {
                 Ok((stream, peer)) => {
                     if let Some(length) = backlog.count(self.load.cpu.is_shedding()) {
+                        tracing::debug!(length, "adapting the kernel's backlog to the load");
                         listener.set_backlog(length);
                     }
                     serve(stream, peer);
