@@ -151,7 +151,12 @@ impl Transfers {
         let group = self.store.group_of(to);
         let is_safe =
             outcome.is_err() || group == queue.group || self.store.replication().is_on_standby(group).await;
-        let undelete = self.store.undelete_policy().filter(|_| !is_safe).cloned();
+        // A member's mail client deletes by moving to their own Trash, where the other members cannot get the message back.
+        let members = self
+            .store
+            .read_account(queue.account, |rows| Ok(read::members(rows)?));
+        let is_retained = !is_safe || !members.await?.is_empty();
+        let undelete = self.store.undelete_policy().filter(|_| is_retained).cloned();
         self.settle(queue, number, outcome, undelete).await
     }
 

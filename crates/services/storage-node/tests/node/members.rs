@@ -22,8 +22,9 @@ use topology::FeatureLevel;
 
 use crate::customers::Site;
 use crate::domains::{configure, domain};
-use crate::sharing_fixture::{ADA, TwoUsers, adas};
-use crate::support::{PASSWORD, address, by_address, messages_at_most};
+use crate::filtering::deliver_to;
+use crate::sharing_fixture::{ADA, ImapClient, PROXY, TwoUsers, adas};
+use crate::support::{PASSWORD, address, by_address, mail, messages_at_most};
 use crate::teams::{ANNA, BEN, HOUR, INFO, OUTSIDE, Office, SALES, targets};
 
 pub(crate) const SUPPORT: &str = "support@example.org";
@@ -407,4 +408,28 @@ async fn help_desk_gives_the_account_no_password() {
         assert_eq!(administrator.account_set_secret(&support, secret()).await, Ok(()));
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_that_a_member_moves_to_their_own_account_can_be_restored() {
+    let site = Site::new(1, 1, FeatureLevel::NEWEST).await;
+    site.world.add_account(ANNA, PASSWORD).await.expect("an account");
+    site.world.start_proxy(PROXY);
+    let work = async {
+        let added = site.router.shared_account_add(shared_account(SUPPORT, &[ANNA]));
+        added.await.expect("an account");
+        deliver_to(&site.world, SUPPORT, 1, &mail("Order", "of a customer")).await;
+        let mut anna = ImapClient::log_in(&site.world, ANNA).await;
+        anna.ok(&format!("SELECT \"Other Users/{SUPPORT}/INBOX\"")).await;
+        anna.ok("MOVE 1 INBOX").await;
+        assert_eq!(anna.count("INBOX").await, "1");
+        let restored = site
+            .router
+            .deleted_restore(&by_address(SUPPORT), &Default::default())
+            .await;
+        restored.expect("restored");
+        anna.ok("UNSELECT").await;
+        assert_eq!(anna.count(&format!("\"Other Users/{SUPPORT}/INBOX\"")).await, "1");
+    };
+    site.world.with_maintenance(Box::pin(work)).await;
 }
