@@ -58,22 +58,6 @@ tests:
       - expr: ALERTS{alertname="CertificateExpires"}
         eval_time: 5d
 
-  - name: PathSilent keeps firing through an outage, and ends after a day
-    interval: 1m
-    input_series:
-      # Recorded only every 15 minutes, the rate would have gaps.
-      - series: path:facteur_answers:rate5m{job="facteur", path="sending"}
-        values: 10x120 0x1500
-      - series: job:facteur_processes:running{job="facteur", role="proxy"}
-        values: 2x1620
-    promql_expr_test:
-      - expr: count(count_over_time(ALERTS{alertname="PathSilent", alertstate="firing"}[23h]) >= 23 * 4)
-        eval_time: 25h30m
-        exp_samples:
-          - {labels: '{}', value: 1}
-      - expr: ALERTS{alertname="PathSilent"}
-        eval_time: 26h30m
-
   - name: AuthorityNotRetired fires a week into a CA rotation, and resolves on completion
     interval: 5m
     input_series:

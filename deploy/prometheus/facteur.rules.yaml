@@ -274,34 +274,37 @@ groups:
           description: >-
             At this rate, {{ $labels.job }} will miss its 30-day objective of 99.9% for {{ $labels.path }}.
           runbook_url: docs/runbooks/PathErrorBurn.md
-      - record: job:facteur_connections_logged_in:sum
+      # The work that reaches each path. Lookups go on while the MTA delivers nothing, so `receiving` counts recipients.
+      # Their counter is absent until the first one.
+      - record: path:facteur_work:rate5m
         expr: >-
-          sum by (namespace, job) (facteur_connections{protocol=~"imaps?|pop3s?|managesieve", state!="not-authenticated"})
-      # 1 if a path was busy in 50 of the last 60 minutes, otherwise 0. One client that synchronises or retries can keep
-      # up a high rate, and its attempts to send cause lookups for `receiving`, so the rate alone does not suffice.
-      # A silent path has no samples: the last one says how it was before the silence.
+          label_replace(sum by (namespace, job) (rate(facteur_lmtp_recipients_total[5m])), "path", "receiving", "", "")
+          or sum by (namespace, job, path) (rate(facteur_answers_total{path!="receiving"}[5m]))
+          or 0 * path:facteur_answers:rate5m
+      # 1 if a path was busy for nine tenths of the last hour, otherwise 0.
       - record: path:facteur_answers:busy
         expr: >-
-          (
-            (
-              count_over_time((path:facteur_answers:rate5m{path="receiving"} >= 0.2)[1h:1m]) >= 50
-              and on (namespace, job) sum by (namespace, job) (increase(facteur_lmtp_recipients_total[1h])) >= 60
-              or count_over_time((path:facteur_answers:rate5m{path="sending"} >= 1)[1h:1m]) >= 50
-              or count_over_time((path:facteur_answers:rate5m{path="reading"} >= 1)[1h:1m]) >= 50
-              and on (namespace, job) avg_over_time(job:facteur_connections_logged_in:sum[1h]) >= 20
-              or count_over_time((path:facteur_answers:rate5m{path="jmap"} >= 1)[1h:1m]) >= 50
-              and on (namespace, job) sum by (namespace, job) (
-                increase(facteur_jmap_calls_total{method="Email/set", result="ok"}[1h])
-              ) >= 60
-            ) * 0 + 1
-            or 0 * path:facteur_answers:rate5m
+          quantile_over_time(0.1, path:facteur_work:rate5m{path="receiving"}[1h]) >= bool 0.05
+          or quantile_over_time(0.1, path:facteur_work:rate5m[1h]) >= bool 1
+      # 0 while a path has work. Otherwise 1 if it was busy in the hour around this time on each of the last seven days,
+      # which include a weekend. Two days of history suffice. At other times there is no sample, so the last one holds.
+      - record: path:facteur_work:missing
+        expr: >-
+          0 * (path:facteur_work:rate5m > 0)
+          or (
+            path:facteur_answers:busy offset 23h30m == 1
+            and path:facteur_answers:busy offset 1d23h30m == 1
+            unless path:facteur_answers:busy offset 2d23h30m == 0
+            unless path:facteur_answers:busy offset 3d23h30m == 0
+            unless path:facteur_answers:busy offset 4d23h30m == 0
+            unless path:facteur_answers:busy offset 5d23h30m == 0
+            unless path:facteur_answers:busy offset 6d23h30m == 0
           )
-          and path:facteur_answers:rate5m > 0
-      # NoProxy covers a cluster without proxies. The window keeps the alert open while the only proxy restarts.
+      # The windows keep the alert open through a night, and while the only proxy restarts. NoProxy covers a cluster
+      # without proxies.
       - record: path:facteur_answers:silent
         expr: >-
-          last_over_time(path:facteur_answers:busy[1d]) == 1
-          and path:facteur_answers:rate5m == 0
+          last_over_time(path:facteur_work:missing[12h]) == 1
           and on (namespace, job) last_over_time(job:facteur_processes:running{role="proxy"}[5m])
       - alert: PathSilent
         expr: path:facteur_answers:silent
@@ -309,10 +312,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No request for {{ $labels.path }} has arrived for 15 minutes"
+          summary: "No work for {{ $labels.path }} has arrived for 15 minutes"
           description: >-
-            {{ $labels.job }} was steadily busy with {{ $labels.path }} until then, and its proxies are running. A
-            firewall, a load balancer or the MTA probably keeps the requests from reaching them.
+            {{ $labels.job }} was busy with {{ $labels.path }} at this hour of earlier days, and its proxies are running.
+            A firewall, a load balancer or the MTA probably keeps the work from reaching them.
           runbook_url: docs/runbooks/PathSilent.md
 
   # Multi-window burn rate alerts on 30-day error budgets: 0.1% of logins may fail and 1% of interactive commands may be

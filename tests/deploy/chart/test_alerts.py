@@ -91,7 +91,8 @@ def test_every_selector_is_scoped_and_nothing_else_changes() -> None:
         # Without scoped selectors, ranges, label lists and function names, only operators are left.
         rest = re.sub(rf"[\w:]+\{{{OWN}.*?\}}|\[.*?\]|(\w+ by|on|ignoring) \(.*?\)|\w+\(", "", rule["expr"])
         rest = re.sub(r'".*?"', "", rest)
-        assert set(re.findall(r"[a-z_][\w:]*", rest)) <= {"and", "or", "unless", "group_left"}, rule["expr"]
+        words = set(re.findall(r"\b[a-z_][\w:]*", rest))
+        assert words <= {"and", "or", "unless", "group_left", "bool", "offset"}, rule["expr"]
 
 
 def test_target_labels_replace_the_scope() -> None:

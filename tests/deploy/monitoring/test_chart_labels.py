@@ -137,7 +137,7 @@ def test_tiles_are_red_when_mail_neither_arrives_nor_leaves(repository, tmp_path
         sample("facteur_imap_commands_waiting", labels, "0x5"),
         sample("facteur_feature_level", labels | {"kind": "cluster"}, "1x5"),
         sample("facteur_answers_total", labels | {"path": "receiving", "outcome": "failed"}, "0x5"),
-        sample("path:facteur_answers:busy", labels | {"path": "receiving"}, "1"),
+        sample("path:facteur_work:missing", labels | {"path": "receiving"}, "1"),
     ]
     tiles = {panel["title"]: panel for panel in dashboards.panels(dashboards.load(repository)["fleet"])}
     tests = []
