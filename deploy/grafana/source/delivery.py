@@ -124,7 +124,7 @@ OUTGOING = Row(
         ),
         Panel(
             "Stalled outgoing mail",
-            "Time for which each storage node's due mail has waited while the smarthost accepted none. Suspended "
+            "Time for which the smarthost has accepted none of each storage node's due mail. Suspended "
             "accounts and mail over a sending limit do not count.",
             (Query(f"max by ({PROCESS}) (facteur_outgoing_stalled_seconds{{$where}})", PROCESS_LEGEND),),
             unit=Unit.SECONDS,

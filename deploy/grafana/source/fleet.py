@@ -190,7 +190,7 @@ SERVED = Row(
         ),
         Panel(
             "Outgoing mail stalled for",
-            "Longest time for which a storage node's due mail has waited while the smarthost accepted none.",
+            "Longest time for which the smarthost has accepted none of a storage node's due mail.",
             (Query(f"max({live('facteur_outgoing_stalled_seconds')})"),),
             Look.STAT,
             Unit.SECONDS,

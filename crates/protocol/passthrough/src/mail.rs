@@ -244,7 +244,7 @@ fn outcome(delivered: &DeliveryOutcome) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use smarthost::{Reply, Security};
+    use smarthost::{RefusalStage, Reply, Security};
 
     use super::*;
 
@@ -252,6 +252,7 @@ mod tests {
     fn replies_map_to_delivery_status() {
         let refusal = |status: &str| Refusal {
             status: status.to_owned(),
+            stage: RefusalStage::Data,
             reply: Some(Reply {
                 code: 550,
                 lines: vec!["no".to_owned(), "spam".to_owned()],

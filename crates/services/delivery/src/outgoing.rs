@@ -235,13 +235,15 @@ impl Outbox {
             .build();
     }
 
-    fn stalled_for(&self) -> Duration {
+    /// Returns for how long the smarthost has failed to take this node's mail.
+    #[must_use]
+    pub fn stalled_for(&self) -> Duration {
         let (waiting, _) = self
             .schedule
             .waiting(|group| self.store.replication().leads(group));
         let mut stall = self.stall.lock();
         if waiting == 0 {
-            *stall = Stall::default();
+            stall.forget_queued();
         }
         stall.duration(self.store.steady_now())
     }

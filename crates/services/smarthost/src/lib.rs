@@ -22,5 +22,5 @@ mod transaction;
 
 pub use client::{Credentials, Protocol, Security, SmtpClient};
 pub use error::{ErrorKind, SmarthostError};
-pub use port::{Connection, Message, RecipientResult, Refusal, Smarthost};
+pub use port::{Connection, Message, RecipientResult, Refusal, RefusalStage, Smarthost};
 pub use reply::Reply;

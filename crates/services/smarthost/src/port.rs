@@ -77,14 +77,28 @@ pub struct Refusal {
     pub status: String,
     /// The smarthost's reply; `None` if the refusal was generated locally.
     pub reply: Option<Reply>,
+    /// Where in the transaction it arose.
+    pub stage: RefusalStage,
+}
+
+/// The step of a mail transaction at which a refusal arose.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RefusalStage {
+    /// The refusal was generated locally.
+    Local,
+    /// The reply to MAIL or RCPT, before the server has seen the message.
+    Envelope,
+    /// The reply to DATA, or to the message.
+    Data,
 }
 
 impl Refusal {
     /// Converts a negative reply to a refusal.
-    pub(crate) fn of(reply: &Reply) -> Self {
+    pub(crate) fn of(reply: &Reply, stage: RefusalStage) -> Self {
         Self {
             status: reply.status(),
             reply: Some(reply.clone()),
+            stage,
         }
     }
 
@@ -94,17 +108,24 @@ impl Refusal {
         Self {
             status: status.to_owned(),
             reply: None,
+            stage: RefusalStage::Local,
         }
+    }
+
+    /// Returns whether the status is about an address or its mailbox (RFC 3463 §3.2 and §3.3).
+    #[must_use]
+    pub fn blames_address(&self) -> bool {
+        matches!(self.status.split('.').nth(1), Some("1" | "2"))
     }
 }
 
 impl RecipientResult {
     /// Converts the reply to a command or message into a recipient's result.
-    pub(crate) fn of(reply: &Reply, taken: &Self) -> Self {
+    pub(crate) fn of(reply: &Reply, stage: RefusalStage, taken: &Self) -> Self {
         match reply.code / 100 {
             2 => taken.clone(),
-            5 => Self::Refused(Refusal::of(reply)),
-            _ => Self::Deferred(Refusal::of(reply)),
+            5 => Self::Refused(Refusal::of(reply, stage)),
+            _ => Self::Deferred(Refusal::of(reply, stage)),
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
 use crate::client::{Credentials, Protocol, Security, SmtpClient};
 use crate::error::{ErrorKind, SmarthostError};
-use crate::port::{Connection, Message, RecipientResult, Refusal};
+use crate::port::{Connection, Message, RecipientResult, Refusal, RefusalStage};
 use crate::transaction::SmtpConnection;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
@@ -141,6 +141,23 @@ async fn each_recipient_gets_a_separate_result() {
         panic!("{answers:?}");
     };
     assert_eq!(reply.to_string(), "550 5.1.1 There is 5.1.1 no Bob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_names_its_stage() {
+    let mail = mail(&["eve@example.net", "bob@example.net", "<x>"]);
+    let dialogue = "S: 250 mx.example.org\nC: MAIL FROM:<ada@example.org>\nS: 250 Ok\n\
+                    C: RCPT TO:<eve@example.net>\nS: 554 5.7.1 denied\nC: RCPT TO:<bob@example.net>\nS: 250 Ok\n\
+                    C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 554 5.7.1 spam";
+    let answers = answers(&mail, &["x"], dialogue).await;
+    let stages = answers.iter().map(|answer| match answer {
+        RecipientResult::Refused(refusal) => refusal.stage,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(
+        stages.collect::<Vec<_>>(),
+        [RefusalStage::Envelope, RefusalStage::Data, RefusalStage::Local]
+    );
 }
 
 /// RFC 2920 §3.1: a server without PIPELINING gets one command at a time.

@@ -13,7 +13,7 @@ use crate::client::Protocol;
 use crate::dot_stuffing::DotStuffer;
 use crate::envelope::{Envelope, rcpt};
 use crate::error::SmarthostError;
-use crate::port::{Connection, Message, RecipientResult, Refusal};
+use crate::port::{Connection, Message, RecipientResult, Refusal, RefusalStage};
 use crate::reply::Reply;
 use crate::session::SmtpSession;
 
@@ -63,10 +63,11 @@ impl SmtpConnection {
             return Err(SmarthostError::Malformed);
         };
         Ok(if sender.is_positive() {
-            RecipientResult::of(reply, &RecipientResult::Accepted { reports: false })
+            let taken = RecipientResult::Accepted { reports: false };
+            RecipientResult::of(reply, RefusalStage::Envelope, &taken)
         } else {
             // A rejected sender says nothing about the recipient.
-            RecipientResult::Deferred(Refusal::of(sender))
+            RecipientResult::Deferred(Refusal::of(sender, RefusalStage::Envelope))
         })
     }
 
@@ -78,7 +79,7 @@ impl SmtpConnection {
     ) -> Result<Vec<RecipientResult>, SmarthostError> {
         let reply = self.session.request_with_timeout(DATA_TIMEOUT, "DATA").await?;
         let for_all = |reply: &Reply| -> Vec<RecipientResult> {
-            let answers = taken.iter().map(|taken| RecipientResult::of(reply, taken));
+            let answers = taken.iter().map(|taken| RecipientResult::of(reply, RefusalStage::Data, taken));
             answers.collect()
         };
         if reply.is_positive() {
@@ -131,7 +132,7 @@ impl SmtpConnection {
                 answers.resize(taken.len(), RecipientResult::Deferred(Refusal::local("4.4.2")));
                 return answers;
             };
-            answers.push(RecipientResult::of(&reply, each));
+            answers.push(RecipientResult::of(&reply, RefusalStage::Data, each));
         }
         self.is_in_message = false;
         answers
@@ -179,7 +180,8 @@ impl Connection for SmtpConnection {
                 Ok(_) => {
                     let reply = replies.next().ok_or(SmarthostError::Malformed)?;
                     // If MAIL was rejected, the RCPT replies only report the missing sender.
-                    RecipientResult::of(if sender.is_positive() { &reply } else { &sender }, &taken)
+                    let reply = if sender.is_positive() { &reply } else { &sender };
+                    RecipientResult::of(reply, RefusalStage::Envelope, &taken)
                 }
             });
         }

@@ -226,6 +226,12 @@ impl Node {
         self.delivery.outbox.outgoing_waiting()
     }
 
+    /// Returns for how long the smarthost has failed to take this node's mail.
+    #[must_use]
+    pub fn outgoing_stalled_for(&self) -> Duration {
+        self.delivery.outbox.stalled_for()
+    }
+
     /// Returns the keys with which the cluster signs tokens and tickets.
     #[must_use]
     pub fn tokens(&self) -> &account_store::Tokens {

@@ -279,7 +279,7 @@ pub const METRICS: &[Metric] = &[
     in_seconds(gauge(
         "facteur_outgoing_stalled",
         &[],
-        "How long due mail has waited while the smarthost was unreachable, or deferred at least three messages and accepted none.",
+        "How long the smarthost has been unreachable while mail was due, or has deferred or refused the mail of at least three accounts and accepted none.",
     )),
     gauge(
         "facteur_outgoing_held",

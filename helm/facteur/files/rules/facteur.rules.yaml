@@ -446,8 +446,8 @@ groups:
         annotations:
           summary: "Outgoing mail has been stalled for {{ $value | humanizeDuration }}"
           description: >-
-            The smarthost of {{ $labels.job }} is unreachable from a storage node, or defers all its mail. Messages from
-            webmail, forwards, auto-replies and mail to team addresses stay queued, and their senders are not told.
+            The smarthost of {{ $labels.job }} is unreachable from a storage node, or defers or refuses all its mail.
+            Messages from webmail, forwards, auto-replies and mail to team addresses stay queued, or bounce.
           runbook_url: docs/runbooks/OutgoingMailStalled.md
       - alert: ScriptMailWaits
         expr: >-

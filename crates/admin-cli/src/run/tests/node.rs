@@ -17,7 +17,7 @@ use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptName};
 use replicas::Environment;
 use simulation::{Session, World, WorldOptions};
-use smarthost::{Connection, Message, RecipientResult, Refusal, Reply, Smarthost, SmarthostError};
+use smarthost::{Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError};
 use storage_node::{DeliveryFilter, SieveFilter, SiteScripts};
 
 pub(super) const DEMO: &str = "demo@example.org";
@@ -176,6 +176,7 @@ impl Connection for BusySmarthost {
         let deferred = |_| {
             RecipientResult::Deferred(Refusal {
                 status: "4.2.1".to_owned(),
+                stage: RefusalStage::Envelope,
                 reply: Some(Reply {
                     code: 450,
                     lines: vec!["4.2.1 busy".to_owned()],

@@ -159,18 +159,10 @@ impl Outbox {
                 vec![lost; mail.recipients.len()]
             }
         };
-        self.record_results((queue.account, attempt.outgoing.number), &results);
+        let now = self.store.steady_now();
+        self.stall.lock().record_attempt(queue.account, attempt.outgoing.number, &results, now);
         self.finish_attempt(router, queue, &attempt, results).await;
         Ok(())
-    }
-
-    fn record_results(&self, entry: (AccountId, OutgoingNumber), results: &[RecipientResult]) {
-        let is_deferred = results
-            .iter()
-            .all(|result| matches!(result, RecipientResult::Deferred(_)));
-        self.stall
-            .lock()
-            .record_attempt(entry, is_deferred, self.store.steady_now());
     }
 
     /// Commits the start of an attempt, so that no other leader sends the message. Returns whether it is still queued.

@@ -16,7 +16,7 @@ use mailstore_engine::read;
 use parking_lot::Mutex;
 use replicas::{Content, Replication};
 use simulation::{RunningNode, World, WorldOptions};
-use smarthost::{Connection, Message, RecipientResult, Refusal, Reply, Smarthost, SmarthostError};
+use smarthost::{Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError};
 
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, by_address, mailbox_id, uid, uids_in};
@@ -44,6 +44,7 @@ pub(crate) struct FakeSmarthost(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     is_unreachable: bool,
+    denies_relaying: bool,
     /// The `SIZE` limit that it announces and enforces.
     message_bytes_max: Option<u64>,
     /// Its behaviour for the next messages; all others are accepted immediately.
@@ -85,15 +86,18 @@ impl Connection for FakeSmarthost {
         assert_eq!(data.len() as u64, message.size);
         let behaviour = self.0.lock().behaviour.pop_front();
         let behaviour = behaviour.unwrap_or(Behaviour::Accepts(Duration::ZERO));
+        let denies_relaying = self.0.lock().denies_relaying;
         let answers = message.mail.recipients.iter().map(|recipient| {
             let refusal = |code: u16, status: &str| Refusal {
                 status: status.to_owned(),
+                stage: RefusalStage::Envelope,
                 reply: Some(Reply {
                     code,
                     lines: vec![format!("{status} no")],
                 }),
             };
             match recipient.address.split('@').next() {
+                _ if denies_relaying => RecipientResult::Refused(refusal(554, "5.7.1")),
                 Some("nobody") => RecipientResult::Refused(refusal(550, "5.1.1")),
                 Some("busy") => RecipientResult::Deferred(refusal(450, "4.2.1")),
                 _ if behaviour == Behaviour::Drops => RecipientResult::Accepted { reports: true },
@@ -273,6 +277,25 @@ fn mail(recipients: &[&str], content: DeliveryContent) -> OutgoingMail {
 pub(crate) fn short(recipients: &[&str]) -> OutgoingMail {
     let content = Bytes::from_static(b"Subject: x\r\n\r\ntext\r\n");
     mail(recipients, DeliveryContent::Inline(content))
+}
+
+#[tokio::test(start_paused = true)]
+async fn smarthost_that_refuses_everything_stalls_mail_although_none_is_queued() {
+    let mut site = Site::new(1).await;
+    site.smarthost.0.lock().denies_relaying = true;
+    for address in ["ann@example.org", "ben@example.org", "cleo@example.org"] {
+        site.account = site.world.add_account(address, PASSWORD).await.expect("an account");
+        site.enqueue_one(short(&["eve"])).await;
+    }
+    let node = &site.world.first_running().node;
+    let observed = async {
+        site.all_sent().await;
+        tokio::time::sleep(HOUR / 4).await;
+        assert!(node.outgoing_stalled_for() >= HOUR / 4);
+        tokio::time::sleep(HOUR).await;
+        assert_eq!(node.outgoing_stalled_for(), Duration::ZERO);
+    };
+    site.world.with_maintenance(observed).await;
 }
 
 /// RFC 5321 §4.4.
