@@ -58,6 +58,22 @@ tests:
       - expr: ALERTS{alertname="CertificateExpires"}
         eval_time: 5d
 
+  - name: TokenExpires warns once for the cluster, and resolves when the token is revoked
+    interval: 5m
+    input_series:
+      - series: facteur_tokens_overdue{job="facteur", instance="s1"}
+        values: 0x12 1x36 0x12
+      - series: facteur_tokens_overdue{job="facteur", instance="p1"}
+        values: 0x12 1x36 0x12
+    promql_expr_test:
+      - expr: ALERTS{alertname="TokenExpires", alertstate="firing"}
+        eval_time: 3h
+        exp_samples:
+          - labels: ALERTS{alertname="TokenExpires", alertstate="firing", severity="warning", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="TokenExpires"}
+        eval_time: 5h
+
   - name: AuthorityNotRetired fires a week into a CA rotation, and resolves on completion
     interval: 5m
     input_series:

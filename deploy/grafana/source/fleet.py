@@ -80,6 +80,7 @@ ALERTS = (
     "ApiRequestsFail",
     "AuthorityNotRetired",
     "CertificateExpires",
+    "TokenExpires",
     "VersionSkew",
     "TargetAbsent",
 )

@@ -260,6 +260,12 @@ LIMITS = Row(
             runbooks=("RestartBlocked",),
         ),
         Panel(
+            "Overdue API tokens",
+            "Number of API tokens that expire soon, or have expired within the last week.",
+            (Query("max(facteur_tokens_overdue{$where})", "overdue"),),
+            runbooks=("TokenExpires",),
+        ),
+        Panel(
             "Certificates",
             "Time until each certificate expires, and until its renewal is overdue. `mail` is client-facing, and "
             "`authority` is the CA.",

@@ -63,6 +63,7 @@ ALERTS = {
     "ApiRequestsFail",
     "AuthorityNotRetired",
     "CertificateExpires",
+    "TokenExpires",
     "RestartBlocked",
     "VersionSkew",
     "TargetAbsent",

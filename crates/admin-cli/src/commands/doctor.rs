@@ -56,7 +56,8 @@ async fn diagnose_with(service: &dyn ClusterService, with_metrics: bool) -> Resu
     }
     // The diagnosis names the nodes whose checks are missing.
     let processes = processes.unwrap_or_default();
-    Ok(Diagnosis::of(ClusterState::new(topology?, nodes?), processes))
+    let state = ClusterState::new(topology?, nodes?);
+    Ok(Diagnosis::of(state, processes, super::token::now()))
 }
 
 pub(crate) async fn run(

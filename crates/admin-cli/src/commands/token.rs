@@ -141,6 +141,7 @@ async fn add(
     }
     let person = new.issuer.as_deref().zip(new.subject.as_deref());
     let secret = tokens::new_secret(host::random());
+    let created = now();
     let token = ApiToken {
         name: new.name.clone(),
         hash: person.map_or_else(
@@ -149,8 +150,8 @@ async fn add(
         ),
         role: new.role,
         domains: new.domains.iter().cloned().collect(),
-        created: from_now(Duration::ZERO),
-        expires: from_now(new.expires),
+        created,
+        expires: created.after(new.expires),
     };
     services
         .cluster
@@ -178,8 +179,8 @@ async fn add(
     Ok(())
 }
 
-fn from_now(span: Duration) -> Timestamp {
-    let since = host::now().duration_since(UNIX_EPOCH).unwrap_or_default() + span;
+pub(super) fn now() -> Timestamp {
+    let since = host::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
@@ -190,7 +191,7 @@ fn view<'a>(token: &'a ApiToken, secret: Option<&'a str>) -> TokenView<'a> {
         domains: token.domains.iter().map(ToString::to_string).collect(),
         created: time(token.created),
         expires: time(token.expires),
-        expired: token.expires <= from_now(Duration::ZERO),
+        expired: token.expires <= now(),
         token: secret,
     }
 }

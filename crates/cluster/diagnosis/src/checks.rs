@@ -18,6 +18,7 @@ pub(crate) mod redundancy;
 mod services;
 pub(crate) mod sites;
 pub(crate) mod tables;
+mod tokens;
 
 use crate::kubernetes::Workstation;
 use crate::problem::Problem;
@@ -60,8 +61,9 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     ];
     let mut problems: Vec<Problem> = rules.iter().flat_map(|rule| rule(cluster)).collect();
     problems.extend(jobs::problems(cluster, &problems));
-    // After the jobs, because it explains the failure of none.
+    // After the jobs, because these explain the failure of none.
     problems.extend(backups::unsaved_groups(cluster));
+    problems.extend(tokens::overdue(cluster));
     if let Some(workstation) = Workstation::of(cluster) {
         problems
             .iter_mut()

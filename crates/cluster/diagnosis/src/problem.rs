@@ -16,7 +16,7 @@ pub enum Check {
     Zones,
     /// The standbys in the second site.
     Site,
-    /// The expiry of certificates.
+    /// The expiry of certificates and API tokens.
     Certificates,
     /// Full and hung disks.
     Disks,

@@ -3,15 +3,19 @@
 mod jobs;
 mod outages;
 mod placement;
+mod tokens;
 mod upkeep;
 
 use std::time::Duration;
 
 use mailstore::ids::NodeId;
+use mailstore::time::Timestamp;
 use rpc::{BackupHealth, CertificateView, LastBackup, NodeReport, ProcessReport, ServiceReport, WaitReport};
 use topology::{FeatureLevel, NodeState};
 
 use crate::{Check, CheckState, ClusterState, Diagnosis, Problem, status_page};
+
+const NOW: Timestamp = Timestamp(1_800_000_000_000);
 
 fn process(name: &str, role: &str) -> ProcessReport {
     ProcessReport {
@@ -28,7 +32,7 @@ fn after(change: impl FnOnce(&mut ClusterState, &mut Vec<ProcessReport>)) -> Dia
     let mut processes = Vec::from(["node-1", "node-2", "node-3"].map(|name| process(name, "storage")));
     processes.push(process("mail-1", "proxy"));
     change(&mut state, &mut processes);
-    Diagnosis::of(state, processes)
+    Diagnosis::of(state, processes, NOW)
 }
 
 fn third(state: &mut ClusterState) -> &mut NodeReport {

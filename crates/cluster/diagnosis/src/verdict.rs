@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mailstore::ids::{NodeId, SLOT_COUNT, Slot};
 use mailstore::plural::counted;
+use mailstore::time::Timestamp;
 use rpc::ProcessReport;
 
 use crate::ClusterState;
@@ -27,6 +28,8 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     /// What earlier versions keep from being checked, during an upgrade.
     pub unchecked: Vec<String>,
+    /// When it was made.
+    pub(crate) now: Timestamp,
 }
 
 /// The outcome of one check.
@@ -58,12 +61,13 @@ impl CheckState {
 impl Diagnosis {
     /// Runs all checks.
     #[must_use]
-    pub fn of(state: ClusterState, processes: Vec<ProcessReport>) -> Self {
+    pub fn of(state: ClusterState, processes: Vec<ProcessReport>, now: Timestamp) -> Self {
         let mut diagnosis = Self {
             state,
             processes,
             problems: Vec::new(),
             unchecked: Vec::new(),
+            now,
         };
         diagnosis.problems = checks::problems(&diagnosis);
         diagnosis.unchecked = checks::processes::unchecked(&diagnosis);

@@ -12,8 +12,13 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Describes when a certificate expires.
 #[must_use]
 pub fn describe_expiry(end: &CertificateView) -> String {
-    match end.left.as_secs() / DAY.as_secs() {
-        0 if end.left.is_zero() => "has expired".to_owned(),
+    describe_time_left(end.left)
+}
+
+/// Describes when something expires that has this much time left.
+pub(crate) fn describe_time_left(left: Duration) -> String {
+    match left.as_secs() / DAY.as_secs() {
+        0 if left.is_zero() => "has expired".to_owned(),
         0 => "expires within a day".to_owned(),
         1 => "expires in 1 day".to_owned(),
         days => format!("expires in {days} days"),

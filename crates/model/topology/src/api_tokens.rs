@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
@@ -21,6 +22,12 @@ const ISSUED_BY: char = ':';
 const CHAIN_TOKENS_MAX: usize = 4;
 /// Maximum number of tokens that descend from a customer's, for each of its domains. They count as for [`API_TOKENS_MAX`].
 const ISSUED_PER_DOMAIN_MAX: usize = 20;
+/// A token with a shorter lifetime is meant to end, and is never overdue.
+const LASTING_LIFETIME_MIN: Duration = Duration::from_hours(30 * 24);
+/// No token is overdue earlier than this before it expires.
+const NOTICE_MAX: Duration = Duration::from_hours(30 * 24);
+/// A token that has been expired for this long is no longer overdue, because nobody seems to miss it.
+const ABANDONED_AFTER: Duration = Duration::from_hours(7 * 24);
 
 /// What an administrator may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -109,6 +116,18 @@ impl ApiToken {
             AdminRole::HelpDesk | AdminRole::ReadOnly => false,
         };
         has_scope && issued.expires <= self.expires
+    }
+
+    /// Returns whether the operator should replace or revoke the token. As for a certificate, that begins when a quarter of its lifetime
+    /// remains, or 30 days if that is less. An issued token is left to its issuer.
+    #[must_use]
+    pub fn is_overdue(&self, now: Timestamp) -> bool {
+        let lifetime = Duration::from_millis(self.expires.0.saturating_sub(self.created.0));
+        let notice = NOTICE_MAX.min(lifetime / 4);
+        self.issuer().is_none()
+            && lifetime >= LASTING_LIFETIME_MIN
+            && self.expires.before(notice) < now
+            && now < self.expires.after(ABANDONED_AFTER)
     }
 
     /// Returns what the token counts towards the limits.

@@ -653,6 +653,11 @@ pub const METRICS: &[Metric] = &[
         "Unix time after which that certificate's renewal is overdue: a quarter of its lifetime before it expires, at most 30 days.",
     )),
     gauge(
+        "facteur_tokens_overdue",
+        &[],
+        "Number of API tokens that should be replaced, because they expire soon or have expired within the last week.",
+    ),
+    gauge(
         "facteur_restart_blocked",
         &[],
         "1 while the settings, certificates or other files have changed so that the process would not work after a restart.",

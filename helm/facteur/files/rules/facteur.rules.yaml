@@ -1052,6 +1052,17 @@ groups:
             A CA rotation on {{ $labels.job }} was started but not completed. Keys issued by the old CA still
             authenticate as cluster members.
           runbook_url: docs/runbooks/AuthorityNotRetired.md
+      - alert: TokenExpires
+        expr: max by (namespace, job) (facteur_tokens_overdue) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} API tokens expire soon, or have expired"
+          description: >-
+            The REST API of {{ $labels.job }} refuses an expired token, and all that were issued with it.
+            `facteur doctor` names the tokens.
+          runbook_url: docs/runbooks/TokenExpires.md
       - alert: VersionSkew
         expr: >-
           count by (namespace, job) (count by (namespace, job, version) (facteur_build_info)) > 1

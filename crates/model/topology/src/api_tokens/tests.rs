@@ -24,6 +24,25 @@ fn add(topology: &mut Option<Topology>, token: ApiToken) -> Result<(), Rejection
 }
 
 #[test]
+fn lasting_token_is_overdue_from_its_last_quarter_until_a_week_after_its_end() {
+    let day = |number: u64| Timestamp(number * 86_400_000);
+    for (name, days, expected) in [
+        ("portal", 90, 68..97),
+        ("portal", 30, 23..37),
+        ("portal", 365, 336..372),
+        ("portal", 29, 0..0),
+        ("portal:customer", 90, 0..0),
+    ] {
+        let token = ApiToken {
+            expires: day(days),
+            ..token(name, 1, 0)
+        };
+        let overdue: Vec<_> = (0..400).filter(|now| token.is_overdue(day(*now))).collect();
+        assert_eq!(overdue, expected.collect::<Vec<_>>(), "{name} {days}");
+    }
+}
+
+#[test]
 fn name_is_taken_until_its_token_expires_or_is_revoked() {
     let topology = &mut Some(one_node(1));
     assert_eq!(add(topology, token("portal", 1, 0)), Ok(()));

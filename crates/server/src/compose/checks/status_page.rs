@@ -13,6 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::Checks;
+use crate::machine::Machine;
 
 /// How long a page is reused. Anyone who reaches the port can request it, and each new one asks every node.
 const PAGE_AGE_MAX: Duration = Duration::from_secs(2);
@@ -59,7 +60,7 @@ impl StatusPage {
         let topology = checks.known.get().ok_or_else(starting)?;
         let (nodes, processes) = tokio::join!(reporter.report(), checks.check_all(PROBE_AGE_MAX, false));
         let state = ClusterState::new((*topology).clone(), nodes.map_err(|_| starting())?);
-        let diagnosis = Diagnosis::of(state, processes.unwrap_or_default());
+        let diagnosis = Diagnosis::of(state, processes.unwrap_or_default(), Machine::timestamp());
         let now = jiff::Timestamp::try_from(host::now()).unwrap_or_default();
         let html = diagnosis::status_page(&diagnosis, checks.own.name(), &format!("{now:.0}"));
         let made = Instant::now();

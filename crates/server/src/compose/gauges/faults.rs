@@ -12,6 +12,7 @@ use router::TopologyCache;
 use rpc::RecoveryPoint;
 
 use super::super::ProcessContext;
+use crate::machine::Machine;
 use crate::options::memory::MemoryBudget;
 
 /// Registers the metrics that every process exports.
@@ -33,6 +34,7 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
         .u64_observable_gauge("facteur_memory_budget")
         .with_callback(move |observer| observer.observe(budget, &[]))
         .build();
+    observe_tokens(meter, known.clone());
     let known = known.clone();
     let newest = context.formats.level_max();
     meter
@@ -46,6 +48,19 @@ pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &Topology
         })
         .build();
     observe_certificates(meter, context);
+}
+
+fn observe_tokens(meter: &Meter, known: TopologyCache) {
+    meter
+        .u64_observable_gauge("facteur_tokens_overdue")
+        .with_callback(move |observer| {
+            if let Some(topology) = known.get() {
+                let now = Machine::timestamp();
+                let overdue = topology.api_tokens.values().filter(|token| token.is_overdue(now));
+                observer.observe(overdue.count() as u64, &[]);
+            }
+        })
+        .build();
 }
 
 fn observe_certificates(meter: &Meter, context: &ProcessContext) {
