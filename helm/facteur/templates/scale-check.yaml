@@ -22,19 +22,19 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  # A Job does not complete while a sidecar runs. The pod therefore opts out of service meshes, and the deadline covers other injectors.
+  activeDeadlineSeconds: 600
   template:
     metadata:
       # The network policies let the release's pods reach the storage nodes.
       labels:
         {{- include "facteur.selector" . | nindent 8 }}
         app.kubernetes.io/component: scale-check
-        {{- with .Values.proxy.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with .Values.proxy.podAnnotations }}
+        {{- $withoutMesh := dict "sidecar.istio.io/inject" "false" "kuma.io/sidecar-injection" "disabled" }}
+        {{- merge $withoutMesh (.Values.proxy.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        linkerd.io/inject: disabled
+        consul.hashicorp.com/connect-inject: "false"
     spec:
       restartPolicy: Never
       {{- include "facteur.podCommon" (list . .Values.proxy) | nindent 6 }}

@@ -48,3 +48,17 @@ def test_hook_checks_the_replica_count_of_a_cluster():
     assert all(source["secret"]["optional"] for source in spec["volumes"][1]["projected"]["sources"])
     for values in (SINGLE, merged(CLUSTER, {"image": {"tag": "0.4.0"}})):
         assert not render(values).of_kind("Job")
+
+
+def test_hook_ends_in_a_service_mesh():
+    proxy = {
+        "podLabels": {"team": "mail", "sidecar.istio.io/inject": "true"},
+        "podAnnotations": {"linkerd.io/inject": "enabled", "vault.hashicorp.com/agent-inject": "true"},
+    }
+    made = render(merged(CLUSTER, {"proxy": proxy}))
+    job = made.one("Job")["spec"]
+    assert job["activeDeadlineSeconds"] > 0
+    hook = job["template"]["metadata"]
+    assert hook["labels"].items() >= {"team": "mail", "sidecar.istio.io/inject": "false"}.items()
+    assert hook["annotations"] == {"linkerd.io/inject": "disabled", "consul.hashicorp.com/connect-inject": "false"}
+    assert made.one("Deployment")["spec"]["template"]["metadata"]["labels"].items() >= proxy["podLabels"].items()
