@@ -155,6 +155,27 @@ fn old_data_is_encrypted_and_keys_rotate_online() {
 }
 
 #[test]
+fn server_without_a_snapshot_drops_its_old_data_key() {
+    let scratch = Scratch::new();
+    let keys = keys_file(&scratch, &[&key()]);
+    let mut server = Server::start_with(ServerOptions::default().set("encryption", "keys_file", &keys));
+    append_to_inbox(&mut Imap::login(server.access()), 3);
+    server.admin_ok(&["encryption", "rotate"]);
+    wait::until("the rotation", || {
+        server.has_logged(&["all files are encrypted", "key=2"]).then_some(())
+    });
+    server.stop();
+    assert_eq!(files(&server.data().join("snapshots")), Vec::<PathBuf>::new());
+    server.restart();
+    wait::until("the old key to go", || {
+        server.has_logged(&["dropped unused data keys"]).then_some(())
+    });
+    server.kill();
+    server.restart();
+    assert_eq!(Imap::login(server.access()).dump("INBOX").len(), 3);
+}
+
+#[test]
 fn wrong_keys_fail_startup_and_change_nothing() {
     let scratch = Scratch::new();
     let right = key();

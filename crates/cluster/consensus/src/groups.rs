@@ -222,6 +222,12 @@ impl<M: Machine> Groups<M> {
         .unwrap_or_default()
     }
 
+    /// Returns whether the log of a replica is complete from its first entry, so that it needs no snapshot.
+    pub fn has_complete_log(&self, replica: ReplicaId) -> bool {
+        let state = self.parts.log.group(wal::GroupId(replica.0)).state();
+        state.is_ok_and(|state| state.purged.is_none())
+    }
+
     /// Returns the number of log entries of a replica, which dominates its startup time.
     pub fn logged_entries(&self, replica: ReplicaId) -> u64 {
         self.parts.log.group(wal::GroupId(replica.0)).entry_count()

@@ -44,8 +44,25 @@ pub struct Encryption {
 /// The result of scanning all files but the bodies while none is being created.
 struct UsedKeys {
     by_files: BTreeSet<DataKeyNumber>,
+    has_log: bool,
+    has_snapshots: bool,
     newest: DataKeyNumber,
     masters: MasterKeys,
+}
+
+impl UsedKeys {
+    /// Returns a part that should have files and had none. It may be an unmounted disk, whose files need any key.
+    fn missing_part(&self, bodies: &[StoredFile], has_complete_logs: bool) -> Option<&'static str> {
+        if !self.has_log {
+            Some(inventory::LOG)
+        } else if !self.has_snapshots && !has_complete_logs {
+            Some(inventory::SNAPSHOTS)
+        } else if bodies.is_empty() {
+            Some(inventory::BODIES)
+        } else {
+            None
+        }
+    }
 }
 
 /// The kind of process that opens a data directory.
@@ -104,11 +121,17 @@ impl Encryption {
     /// Drops the data keys that neither these files of bodies nor any other file used at startup. Call it only after all replicas
     /// have started, which shows that no file that they need was absent then. A file of bodies never gets an older key, nor another
     /// name under one, so those can be scanned while the server runs. Blocks.
-    fn drop_unused_keys(&self, bodies: &[StoredFile]) {
-        // An empty part may be an unmounted disk.
-        let Some(used) = self.used_at_start.as_ref().filter(|_| !bodies.is_empty()) else {
+    fn drop_unused_keys(&self, bodies: &[StoredFile], has_complete_logs: bool) {
+        let Some(used) = &self.used_at_start else {
             return;
         };
+        if let Some(part) = used.missing_part(bodies, has_complete_logs) {
+            tracing::warn!(
+                part,
+                "keeping the old data keys until the next start: a part of the data directory was empty, and may be an unmounted disk"
+            );
+            return;
+        }
         let by_bodies = inventory::keys(bodies);
         let is_used = |key| {
             key >= used.newest
@@ -117,7 +140,7 @@ impl Encryption {
                 || self.tables_key.get() == Some(&key)
         };
         match self.keys.remove_unused(is_used, &used.masters) {
-            Ok(0) => {}
+            Ok(0) => tracing::info!("keeping the old data keys until the next start: files or tables still use them"),
             Ok(count) => tracing::info!(count, "dropped unused data keys"),
             Err(error) => tracing::warn!(
                 error = with_causes(&error),
@@ -172,11 +195,17 @@ fn without_data_keys(line: String) -> Failure {
 fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKeys> {
     let mut parts = inventory::PARTS.to_vec();
     parts.retain(|part| *part != inventory::BODIES);
-    let files = inventory::inspect(data, &inventory::paths(data, &parts).ok()?).ok()?;
-    // An empty part may be an unmounted disk.
-    let has_files = |part: &&str| files.iter().any(|file| file.part() == *part);
-    inventory::NONEMPTY_PARTS.iter().all(has_files).then(|| UsedKeys {
+    let files = inventory::paths(data, &parts)
+        .and_then(|paths| inventory::inspect(data, &paths))
+        .inspect_err(|error| {
+            tracing::warn!(%error, "failed to scan the data directory; keeping the old data keys until the next start");
+        })
+        .ok()?;
+    let has_files = |part: &str| files.iter().any(|file| file.part() == part);
+    Some(UsedKeys {
         by_files: inventory::keys(&files),
+        has_log: has_files(inventory::LOG),
+        has_snapshots: has_files(inventory::SNAPSHOTS),
         newest: keys.newest(),
         masters,
     })
@@ -390,7 +419,7 @@ mod tests {
         // The blob disk may be unmounted.
         let kept = |encryption: &Encryption| {
             let bodies = inventory::paths(&node.data(), &[inventory::BODIES]).expect("listed");
-            encryption.drop_unused_keys(&inventory::inspect(&node.data(), &bodies).expect("read"));
+            encryption.drop_unused_keys(&inventory::inspect(&node.data(), &bodies).expect("read"), false);
             format!("{:?}", encryption.keys)
         };
         assert_eq!(kept(&open()), "{DataKeyNumber(1), DataKeyNumber(2)}");
@@ -399,6 +428,27 @@ mod tests {
         let refused_start = format!("{:?}", open().keys);
         assert_eq!(refused_start, "{DataKeyNumber(1), DataKeyNumber(2)}");
         assert_eq!(kept(&open()), format!("{{{newest:?}}}"));
+    }
+
+    #[test]
+    fn without_snapshots_a_data_key_is_dropped_only_if_the_logs_are_complete() {
+        let node = TestNode::new();
+        let key = MasterKeys::generate_line();
+        let settings = node.settings(&[&key]);
+        let open = || node.open(&settings, Opener::Server).expect("opened").expect("encrypted");
+        let masters = MasterKeys::parse(&key).expect("a key");
+        open().keys.add(&masters).expect("added");
+        for part in [inventory::LOG, inventory::BODIES] {
+            fs::create_dir(node.data().join(part)).expect("made");
+            fs::write(node.data().join(part).join("1"), "not encrypted yet").expect("written");
+        }
+        let paths = inventory::paths(&node.data(), &[inventory::BODIES]).expect("listed");
+        let bodies = inventory::inspect(&node.data(), &paths).expect("read");
+        for has_complete_logs in [false, true] {
+            let encryption = open();
+            encryption.drop_unused_keys(&bodies, has_complete_logs);
+            assert_eq!(encryption.keys.has_older(), !has_complete_logs);
+        }
     }
 
     #[test]

@@ -31,6 +31,13 @@ impl Replicas {
         self.inner.groups.elections_won()
     }
 
+    /// Returns whether the log of every local replica is complete from its first entry, so that none needs a snapshot.
+    #[must_use]
+    pub fn has_complete_logs(&self) -> bool {
+        let groups = &self.inner.groups;
+        self.placement().here().all(|(_, replica)| groups.has_complete_log(replica))
+    }
+
     /// Returns whether this node is a voter of group 0, and is not in contact with its leader.
     #[must_use]
     pub fn is_topology_leaderless(&self) -> bool {

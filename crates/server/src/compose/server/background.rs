@@ -121,7 +121,9 @@ impl Server {
                 pace: content.pacer().pace(throttle::DiskJob::Compaction),
                 health: node.jobs().clone(),
             };
-            tasks.spawn(rotation.run(self.started.clone(), stop.clone()));
+            let replicas = storage.replicas.clone();
+            let has_complete_logs = move || replicas.has_complete_logs();
+            tasks.spawn(rotation.run(self.started.clone(), has_complete_logs, stop.clone()));
         }
         if let Some(pace) = options::storage::scrub(&self.context.settings) {
             let damaged = blob_maintenance::damage_counter(self.metrics.as_ref());

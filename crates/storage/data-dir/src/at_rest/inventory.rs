@@ -11,11 +11,13 @@ use encryption::{DataKeyNumber, FileHeader, HEADER_BYTES};
 use crate::file_systems::LOST_AND_FOUND;
 
 /// Directories that hold storage engine files.
-pub const PARTS: [&str; 4] = ["log", "snapshots", "blobs", "placement"];
+pub const PARTS: [&str; 4] = [LOG, SNAPSHOTS, BODIES, "placement"];
 /// The part with the message bodies, which has too many files for a start to read.
 pub const BODIES: &str = "blobs";
-/// The other parts that are never empty once a data directory has been in use for a while.
-pub const NONEMPTY_PARTS: [&str; 2] = ["log", "snapshots"];
+/// The part with the Raft log.
+pub const LOG: &str = "log";
+/// The part with the snapshots, of which a young server has none.
+pub const SNAPSHOTS: &str = "snapshots";
 
 /// A storage engine file.
 #[derive(Clone, Debug, PartialEq, Eq)]

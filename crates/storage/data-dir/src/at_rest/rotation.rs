@@ -59,7 +59,8 @@ struct Completed {
 
 impl KeyRotation {
     /// Keeps all files encrypted with the newest data key, and the data keys wrapped with the first master key, until
-    /// `stop`. Once the replicas have `started`, it also drops the data keys that no file needs.
+    /// `stop`. Once the replicas have `started`, it also drops the data keys that no file needs. `has_complete_logs` then tells
+    /// whether all of them can do without a snapshot.
     ///
     /// # Errors
     ///
@@ -67,22 +68,24 @@ impl KeyRotation {
     pub fn run(
         self,
         started: CancellationToken,
+        has_complete_logs: impl FnOnce() -> bool + Send + 'static,
         stop: CancellationToken,
     ) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
-            let both = futures::future::try_join(self.drop_unused_keys(started), self.keep_current());
+            let both = futures::future::try_join(self.drop_unused_keys(started, has_complete_logs), self.keep_current());
             // Interrupted work resumes at the next start.
             stop.run_until_cancelled(both).await.transpose().map(drop)
         })
     }
 
-    async fn drop_unused_keys(&self, started: CancellationToken) -> Result<(), Failure> {
+    async fn drop_unused_keys(&self, started: CancellationToken, has_complete_logs: impl FnOnce() -> bool) -> Result<(), Failure> {
         if self.encryption.used_at_start.is_none() {
             return Ok(());
         }
         started.cancelled().await;
+        let has_complete_logs = has_complete_logs();
         let bodies = self.inventory(&[BODIES]).await?;
-        self.blocking(move |this| this.encryption.drop_unused_keys(&bodies))
+        self.blocking(move |this| this.encryption.drop_unused_keys(&bodies, has_complete_logs))
             .await
     }
 
@@ -328,7 +331,7 @@ mod tests {
             };
             let mut running = rotation
                 .clone()
-                .run(CancellationToken::new(), CancellationToken::new());
+                .run(CancellationToken::new(), || false, CancellationToken::new());
             let mut state_after = async |time| {
                 assert!(tokio::time::timeout(time, &mut running).await.is_err());
                 let status = rotation.health.statuses().pop().expect("the job");
