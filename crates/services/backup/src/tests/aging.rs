@@ -187,6 +187,17 @@ async fn assert_readable(state: &GroupState, bodies: &[BlobId]) {
     );
 }
 
+/// The sizing guide gives this number.
+#[test]
+fn saving_new_mail_takes_six_requests() {
+    block_on(async {
+        let mut group = Group::after_two_days().await;
+        group.bucket.state().requests = 0;
+        group.pass_day(10, 10).await;
+        assert_eq!(group.bucket.state().requests, 10 * 6);
+    });
+}
+
 #[test]
 fn requests_at_most_double_between_day_7_and_day_60() {
     block_on(async {
