@@ -72,6 +72,10 @@ impl replicas::Environment for Machine {
         host::thread_cpu_time
     }
 
+    fn runnable_clock(&self) -> fn() -> Duration {
+        host::thread_runnable_time
+    }
+
     fn now(&self) -> Timestamp {
         Self::timestamp()
     }

@@ -1,6 +1,7 @@
 //! The rules, on reports that a running cluster rarely produces.
 
 mod jobs;
+mod load;
 mod outages;
 mod placement;
 mod tokens;
@@ -92,7 +93,7 @@ fn waits_of_users_name_the_process_and_the_resource() {
     let cold = reporting(vec![waits("disk", None, [0, 0, 2])]);
     assert_eq!(cold.check_state(Check::Disks), CheckState::Problem);
     let busy = reporting(vec![
-        waits("cpu", None, [1, 0, 0]),
+        waits("memory", None, [1, 0, 0]),
         waits("storage", Some("node-2"), [0, 2, 3]),
         waits("gpu", None, [4, 0, 0]),
     ]);
@@ -101,16 +102,16 @@ fn waits_of_users_name_the_process_and_the_resource() {
         &busy,
         &[
             (
-                "users of mail-1 wait for its CPU: 1 request refused in the last 30 seconds",
-                "facteur doctor",
-            ),
-            (
                 "users of mail-1 wait for node-2: 2 requests timed out, 3 requests kept waiting for 5 seconds or more in the last \
                  30 seconds",
                 "facteur group list",
             ),
             (
                 "users of mail-1 wait for gpu: 4 requests refused in the last 30 seconds",
+                "facteur doctor",
+            ),
+            (
+                "users of mail-1 wait for its buffer memory: 1 request refused in the last 30 seconds",
                 "facteur doctor",
             ),
         ],

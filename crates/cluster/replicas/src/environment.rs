@@ -46,6 +46,11 @@ pub trait Environment: Send + Sync + 'static {
         || Duration::ZERO
     }
 
+    /// Returns a clock of the time for which the calling thread has run, or was ready to and got no CPU.
+    fn runnable_clock(&self) -> fn() -> Duration {
+        self.cpu_clock()
+    }
+
     /// Returns where blocking or long-running work runs.
     fn blocking_work(&self) -> BlockingWork {
         BlockingWork::Threads

@@ -15,6 +15,7 @@ mod controller;
 mod environment;
 mod joining;
 mod pool;
+mod pool_waits;
 mod replicas;
 mod replication;
 mod rounds;
@@ -25,10 +26,10 @@ mod stored_content;
 pub use blobstore::Summary as VersionedSummary;
 pub use content::{Content, Reconciled, ReferencedBlobs};
 pub use controller::{Controller, ControllerOptions};
-pub use disk::with_read_time;
 pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
 pub use pool::{Pool, independently};
+pub use pool_waits::{PoolWaits, WaitCause};
 pub use replicas::{
     Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, Losses, NodeAddress, PeerLink,
     PeerLinks, Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas,

@@ -10,6 +10,7 @@ use tokio::task::{JoinError, JoinSet};
 use tracing::Instrument;
 
 use crate::environment::BlockingWork;
+use crate::pool_waits::PoolWaits;
 
 /// A bounded pool. Work beyond `running` is queued; work beyond `waiting` is rejected.
 #[derive(Clone)]
@@ -18,6 +19,7 @@ pub struct Pool {
     inline_gate: Arc<InlineGate>,
     running: Arc<Semaphore>,
     admitted: Arc<Semaphore>,
+    waits: Option<PoolWaits>,
 }
 
 impl Pool {
@@ -29,6 +31,16 @@ impl Pool {
             inline_gate: Arc::default(),
             running: Arc::new(Semaphore::new(running.max(1))),
             admitted: Arc::new(Semaphore::new(running.max(1) + waiting)),
+            waits: None,
+        }
+    }
+
+    /// Makes the pool's threads report to `waits` what they spend their time on.
+    #[must_use]
+    pub fn reporting_to(self, waits: PoolWaits) -> Self {
+        Self {
+            waits: Some(waits),
+            ..self
         }
     }
 
@@ -72,7 +84,9 @@ impl Pool {
         if effort == CallCost::Short && self.inline_gate.allows_inline() {
             return self.inline_gate.measure(work).map_err(|_| failed("it panicked"));
         }
+        let waits = self.waits.clone();
         let task = tokio::task::spawn_blocking(move || {
+            let _timer = waits.as_ref().map(PoolWaits::time_job);
             let result = work();
             drop((running, admitted));
             result
@@ -84,9 +98,11 @@ impl Pool {
     fn queue(&self, job: Job, admitted: OwnedSemaphorePermit) -> BoxFuture<'static, Result<(), StoreError>> {
         let mode = self.mode;
         let running = Arc::clone(&self.running);
+        let waits = self.waits.clone();
         independently(Box::pin(async move {
             let running = running.acquire_owned().await;
             let job = move || {
+                let _timer = waits.as_ref().map(PoolWaits::time_job);
                 job();
                 drop((running, admitted));
             };

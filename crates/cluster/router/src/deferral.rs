@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
+use mailstore::{Outage, StoreError};
 use topology::{Awaited, BackupState, FeatureLevel, Topology};
 
-const AWAITED: StoreError =
-    StoreError::unavailable("accounts have yet to return from the backup; see `facteur doctor`");
+pub(crate) const AWAITED: StoreError = StoreError::Unavailable(Outage::AccountsAwaited);
 
 /// The rules at one moment. Take them before a lookup, during which the last account may return. Each check fails with a transient error.
 #[derive(Clone, PartialEq, Eq, Debug)]

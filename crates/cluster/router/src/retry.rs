@@ -7,6 +7,7 @@ use mailstore::{AccountId, GroupId, Outage, StoreError};
 use throttle::{Backoff, Wait, WaitLog};
 use tokio::time::Instant;
 
+use crate::deferral::AWAITED;
 use crate::group_gate::Subscription;
 use crate::lanes::Work;
 use crate::request_limiter::LoginStep;
@@ -36,9 +37,9 @@ impl Default for RetryPolicy {
     }
 }
 
-/// Returns whether the call may succeed on another node or on a later retry.
+/// Returns whether the call may succeed on another node or on a retry within its deadline.
 pub(crate) fn should_retry(error: &StoreError) -> bool {
-    error.is_retryable() || matches!(error, StoreError::NotLeader { .. })
+    (error.is_retryable() && *error != AWAITED) || matches!(error, StoreError::NotLeader { .. })
 }
 
 /// Returns why no replica of a group served a call, from the failures of the last round. Redirects are not among them.

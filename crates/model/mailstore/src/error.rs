@@ -263,6 +263,9 @@ pub enum Outage {
     /// Too many of a group's voters still lack entries or bodies.
     #[error("no quorum of the voters has caught up yet")]
     QuorumBehind,
+    /// The cluster defers an address that a backup may bring back. That can take hours, so routers do not retry.
+    #[error("accounts have yet to return from the backup; see `facteur doctor`")]
+    AccountsAwaited,
     /// Any other, with its description.
     #[error("{0}")]
     Described(Cow<'static, str>),

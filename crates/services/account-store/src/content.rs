@@ -138,7 +138,7 @@ impl AccountStore {
             // The time to fetch a body that is missing here is no wait for this disk.
             let store = self.clone();
             let read = move || store.content_store().read(owner.0, blob, offset, length);
-            match self.disk_waits().watch(self.content_pool().run(read)).await? {
+            match self.read_waits().watch(self.content_pool().run(read)).await? {
                 Err(StoreError::ContentUnavailable) => {
                     self.with_content(owner, move |content| content.read(blob, offset, length))
                         .await

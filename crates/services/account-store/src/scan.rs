@@ -16,8 +16,8 @@ use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
 use parking_lot::Mutex;
-use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently, with_read_time};
-use throttle::{Wait, WaitLog};
+use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently};
+use throttle::WaitLog;
 use tokio::time::{Instant, timeout};
 
 use crate::content::{Attempts, GroupContent, Missing};
@@ -89,12 +89,12 @@ pub struct Scan<T> {
     next: usize,
     loaded: Loaded,
     attempts: Attempts,
-    /// The time that it has waited for the disk.
+    /// The time that it has waited for threads and reads.
     waited: Duration,
     whole: JointWait,
 }
 
-/// The total time that the scans of one request wait for the disk. Once it is long, the request is counted as slow, only once.
+/// The total time that the scans of one request wait for threads and reads. Once it is long, the request is counted as slow, only once.
 #[derive(Clone)]
 pub struct JointWait {
     /// How much more waiting makes the request a slow one; `None` once it has been counted.
@@ -178,7 +178,7 @@ impl AccountStore {
 }
 
 impl<T: Send + 'static> Scan<T> {
-    /// Makes this scan share the count of its waits for the disk with the other scans of its request.
+    /// Makes this scan share the count of its waits with the other scans of its request.
     #[must_use]
     pub fn part_of(self, whole: &JointWait) -> Self {
         Self {
@@ -226,13 +226,13 @@ impl<T: Send + 'static> Scan<T> {
         let next = self.next;
         let loaded = std::mem::take(&mut self.loaded);
         let planned = Arc::clone(&plan);
+        let cpu_clock = plan.store.environment().cpu_clock();
         let queued = Instant::now();
         let work = move || {
-            let began = Instant::now();
-            let (progress, reading) = with_read_time(|| planned.run_steps(&step, content, next, loaded));
-            // The slices before it in the queue have probably waited for the disk as much as this one.
-            let share = reading.div_duration_f64(began.elapsed().max(reading).max(Duration::from_micros(1)));
-            (progress, queued.elapsed().mul_f64(share))
+            let began = cpu_clock();
+            let progress = planned.run_steps(&step, content, next, loaded);
+            let computed = cpu_clock().saturating_sub(began);
+            (progress, queued.elapsed().saturating_sub(computed))
         };
         let mut progress = self.run_slice(work).await?;
         self.next = progress.next;
@@ -252,7 +252,7 @@ impl<T: Send + 'static> Scan<T> {
         Ok(progress.results)
     }
 
-    /// Runs a time slice, which also returns how long it has waited for the disk.
+    /// Runs a time slice, which also returns how long it has waited. Its own computing is no wait.
     async fn run_slice(
         &mut self,
         work: impl FnOnce() -> (Progress<T>, Duration) + Send + 'static,
@@ -272,10 +272,8 @@ impl<T: Send + 'static> Scan<T> {
             self.add_wait(waited);
             return Ok(progress);
         }
-        // A read that hangs must be seen before it returns. Steps that have their summaries at hand read nothing.
-        if plan.kind == ScanKind::Bodies || plan.is_direct() {
-            self.add_wait(WaitLog::LONG);
-        }
+        // A read that hangs must be seen before it returns.
+        self.add_wait(WaitLog::LONG);
         Ok(slice.await?.0)
     }
 
@@ -287,7 +285,7 @@ impl<T: Send + 'static> Scan<T> {
             && self.whole.add(waited, self.waited >= WaitLog::LONG)
             && self.plan.kind != ScanKind::Background
         {
-            self.plan.store.disk_waits().record(Wait::Long);
+            self.plan.store.read_waits().record_long();
         }
     }
 }
@@ -307,14 +305,14 @@ impl Plan {
         }
     }
 
-    /// Returns summaries from the message at `next` on, at least one, and the time that the scan has then waited for the disk.
+    /// Returns summaries from the message at `next` on, at least one, and the time that the scan has then waited.
     fn prepare(
         self: &Arc<Self>,
         next: usize,
         waited: Duration,
     ) -> BoxFuture<'static, Result<(Loaded, Duration), StoreError>> {
         let plan = Arc::clone(self);
-        // The time for which a slow client does not poll the scan is no wait for the disk.
+        // The time for which a slow client does not poll the scan is no wait.
         independently(Box::pin(async move {
             let rest = plan.messages.get(next..).unwrap_or_default();
             if plan.is_direct() {
@@ -329,7 +327,7 @@ impl Plan {
             if plan.kind != ScanKind::Background && waited < WaitLog::LONG {
                 match timeout(WaitLog::LONG.saturating_sub(waited), &mut load).await {
                     Ok(loaded) => return Ok((loaded?, waited + began.elapsed())),
-                    Err(_) => plan.store.disk_waits().record(Wait::Long),
+                    Err(_) => plan.store.read_waits().record_long(),
                 }
             }
             Ok((load.await?, waited + began.elapsed()))

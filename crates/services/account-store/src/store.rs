@@ -9,8 +9,7 @@ use mailstore::command::Subject;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use parking_lot::{Mutex, RwLock};
-use replicas::{Content, Environment, Pool, Replication};
-use throttle::WaitLog;
+use replicas::{Content, Environment, Pool, PoolWaits, Replication};
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
@@ -67,7 +66,7 @@ struct Inner {
     search_pool: FairPool,
     body_pool: FairPool,
     disk_pool: FairPool,
-    disk_waits: WaitLog,
+    read_waits: PoolWaits,
     script_pool: FairPool,
     slots: RwLock<Arc<SlotMap>>,
     watchers: Arc<WatchHub>,
@@ -104,11 +103,13 @@ impl AccountStore {
     #[must_use]
     pub fn new(options: StoreOptions, parts: StoreParts) -> Self {
         let clock = Arc::clone(&parts.environment);
+        let read_waits = PoolWaits::new(parts.environment.runnable_clock());
         let content_pool = Pool::new(
             parts.environment.blocking_work(),
             options.content_readers,
             options.content_readers_waiting,
-        );
+        )
+        .reporting_to(read_waits.clone());
         let tallies = PendingTallies::new(options.budgets.tallies_bytes, parts.environment.steady_now());
         let share = |eighths: usize, per_account| {
             FairPool::new(
@@ -121,7 +122,7 @@ impl AccountStore {
             search_pool: share(2, COMPUTING_THREADS),
             body_pool: share(2, COMPUTING_THREADS),
             disk_pool: share(3, READING_THREADS),
-            disk_waits: WaitLog::default(),
+            read_waits,
             script_pool: share(2, COMPUTING_THREADS),
             content_pool,
             tokens: Tokens::new(parts.keys, parts.signer, Arc::new(move || clock.uptime())),
@@ -255,9 +256,9 @@ impl AccountStore {
         &self.inner.disk_pool
     }
 
-    /// Returns the requests that have waited long for those reads.
-    pub fn disk_waits(&self) -> &WaitLog {
-        &self.inner.disk_waits
+    /// Returns the requests that have waited long for the content pool or one of its shares.
+    pub fn read_waits(&self) -> &PoolWaits {
+        &self.inner.read_waits
     }
 
     /// Returns the share of the content pool for scripts, which is separate so that searches do not delay deliveries.

@@ -187,10 +187,10 @@ impl Node {
         self.emails.loads()
     }
 
-    /// Returns the requests that have waited long for the disk.
+    /// Returns the requests that have waited long for reads and searches of messages.
     #[must_use]
-    pub fn disk_waits(&self) -> &throttle::WaitLog {
-        self.store.disk_waits()
+    pub fn read_waits(&self) -> &replicas::PoolWaits {
+        self.store.read_waits()
     }
 
     /// Registers the metric of the limits that accounts reach.

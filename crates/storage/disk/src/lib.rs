@@ -12,18 +12,18 @@
 
 mod error;
 mod free_space;
+mod io_clock;
 mod overlay;
 mod path;
 mod port;
-mod read_time;
 mod real;
 mod reserves;
 mod running_calls;
 
 pub use error::{Error, ErrorKind, Operation, Result};
+pub use io_clock::{IoClock, with_io_time};
 pub use overlay::OverlayDisk;
 pub use path::DiskPath;
 pub use port::{Disk, DiskFile, SECTOR_BYTES};
-pub use read_time::with_read_time;
 pub use real::RealDisk;
 pub use reserves::{Reserves, Space};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::free_space::FreeSpace;
 use crate::running_calls::RunningCalls;
-use crate::{Disk, DiskFile, DiskPath, Error, Operation, Result, read_time};
+use crate::{Disk, DiskFile, DiskPath, Error, IoClock, Operation, Result};
 
 const LOCK_FILE_NAME: &str = "LOCK";
 /// Mail is private: only the process's user may access the files.
@@ -167,7 +167,7 @@ impl RealFile {
 impl DiskFile for RealFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
         let len = buf.len();
-        read_time::measure(|| self.file.read_exact_at(buf, offset)).map_err(|source| match source.kind() {
+        IoClock::measure(|| self.file.read_exact_at(buf, offset)).map_err(|source| match source.kind() {
             io::ErrorKind::UnexpectedEof => Error::PastEnd {
                 path: self.path.clone(),
                 offset,
@@ -194,7 +194,7 @@ impl DiskFile for RealFile {
 
     fn sync_data(&self) -> Result<()> {
         self.running
-            .track(|| self.file.sync_data())
+            .track(|| IoClock::measure(|| self.file.sync_data()))
             .map_err(self.fail(Operation::Sync))
     }
 

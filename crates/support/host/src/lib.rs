@@ -28,4 +28,7 @@ pub mod text_file;
 pub mod unix_socket;
 
 pub use restart::restart;
-pub use system::{disk_bytes, name, namespace, now, pod, raise_open_files, random, thread_cpu_time, uptime};
+pub use system::{
+    disk_bytes, name, namespace, now, pod, raise_open_files, random, thread_cpu_time, thread_runnable_time,
+    uptime,
+};

@@ -1,5 +1,7 @@
 //! The machine's clocks, randomness, name and resource limits.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::time::{Duration, SystemTime};
 
 use nix::sys::resource::{UsageWho, getrusage};
@@ -29,6 +31,23 @@ pub fn thread_cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime)
         .try_into()
         .unwrap_or_default()
+}
+
+/// Returns that time, plus the time for which the thread was ready to run but was preempted or throttled, if the kernel records it.
+pub fn thread_runnable_time() -> Duration {
+    thread_cpu_time() + run_queue_time().unwrap_or_default()
+}
+
+/// Reads the second field of `schedstat`; see the kernel's "Scheduler Statistics". The first one lags by up to a tick.
+fn run_queue_time() -> Option<Duration> {
+    thread_local! {
+        // Opening it costs several times as much as reading it.
+        static SCHEDSTAT: Option<File> = File::open("/proc/thread-self/schedstat").ok();
+    }
+    let mut line = [0; 64];
+    let length = SCHEDSTAT.with(|file| file.as_ref()?.read_at(&mut line, 0).ok())?;
+    let nanoseconds = str::from_utf8(&line[..length]).ok()?.split(' ').nth(1)?;
+    nanoseconds.parse().ok().map(Duration::from_nanos)
 }
 
 /// Returns the bytes that the process has read from disks or written to files. Reads from the page cache do not count.
@@ -72,5 +91,30 @@ pub fn raise_open_files() {
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         tracing::warn!(%error, "failed to raise the open file limit");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+
+    use super::*;
+
+    #[test]
+    fn threads_that_share_a_cpu_are_runnable_for_longer_than_they_run() {
+        const WORK: Duration = Duration::from_millis(50);
+        const THREADS: u32 = 4;
+        let mut one_cpu = CpuSet::new();
+        one_cpu.set(sched_getcpu());
+        let work = || {
+            sched_setaffinity(None, &one_cpu).unwrap();
+            while thread_cpu_time() < WORK {}
+            thread_runnable_time()
+        };
+        let total: Duration = std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
+            threads.into_iter().map(|thread| thread.join().unwrap()).sum()
+        });
+        assert!(total > WORK * THREADS * 3 / 2, "{total:?}");
     }
 }

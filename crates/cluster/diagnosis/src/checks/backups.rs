@@ -14,7 +14,7 @@ use crate::{ClusterState, format_groups};
 
 const IF_NOT_REVERTED: &str = "If this cluster is only a copy, stop it or leave it as it is. If the other one is, `facteur backup claim` discards \
     what that has saved.";
-const DEFERRED: &str = "mail to unknown addresses is deferred";
+const DEFERRED: &str = "users without an account cannot log in and mail to unknown addresses is deferred";
 const CATCH_UP: &str = "facteur backup catch-up";
 const FOLLOW: &str = "Wait, or follow its progress.";
 const LIST_FAILURES: &str = "List the failures, and remove their causes. The cluster keeps trying.";
@@ -74,7 +74,7 @@ let advice =
                 )
             } else if cluster.state.topology.backup.has_yielded {
 (
-                "backups have stopped, queued mail is held and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
+                "backups have stopped, queued mail is held, users without an account cannot log in and mail to unknown addresses is deferred, because a copy of this cluster uses the backup",
                 after_yielding(cluster),
             )
 } else {
@@ -206,7 +206,7 @@ fn predecessor(state: &BackupState) -> Option<Problem> {
             ),
         ),
     };
-    let text = format!("{DEFERRED} and logins create no accounts, because this new cluster {cause}");
+    let text = format!("{DEFERRED}, because this new cluster {cause}");
     Some(Problem::new(Check::Backups, &text, fix))
 }
 

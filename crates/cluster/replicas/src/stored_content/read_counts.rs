@@ -52,7 +52,7 @@ impl ReadCounts {
     pub(super) fn measure<T>(&self, kind: ReadKind, read: impl FnOnce() -> T) -> T {
         let total = self.total(kind);
         let began = Instant::now();
-        let (result, waited) = disk::with_read_time(read);
+        let (result, waited) = disk::with_io_time(read);
         self.pacer.note_read(waited);
         let nanoseconds = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         total.reads.fetch_add(1, Ordering::Relaxed);

@@ -11,7 +11,7 @@ use super::{Router, Routes, name_destination};
 use crate::destination::Destination;
 use crate::group_gate::{GroupGate, Place};
 use crate::request_limiter::Admitted;
-use crate::retry::{Attempts, group_unavailable, is_no_response};
+use crate::retry::{Attempts, group_unavailable, is_no_response, should_retry};
 
 /// One call's search for the leader of its group.
 pub(super) struct LeaderSearch<'a> {
@@ -125,7 +125,7 @@ impl<'a> LeaderSearch<'a> {
             // The next pass begins at once, in the slot's new group.
             error if self.router.redirect(self.destination, &error) => return Ok(()),
             StoreError::Overloaded if self.attempts.login_step.is_some() => return Err(error),
-            error if error.is_retryable() => {
+            error if should_retry(&error) => {
                 tracing::debug!(group = group.0, %node, %error, "call failed; retrying");
                 self.is_uncertain |= may_have_taken_effect(&error);
                 self.router.forget(group, &node);

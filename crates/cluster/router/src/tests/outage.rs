@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::fake::FakeNode;
 use crate::Router;
+use crate::deferral::AWAITED;
 use crate::group_gate::Subscription::{self, Registration, Watch};
 
 const DOWN: StoreError = StoreError::Unavailable(Outage::Unreachable);
@@ -244,4 +245,13 @@ async fn late_delivery_outlasts_the_wait_at_the_node_and_leaves_permits_to_users
     assert!(limiter.admit(&attempts(), link).await.is_ok());
     admitted.expired(&late).await;
     assert!(late.deadline().elapsed() > policy.total * 2 / 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deferred_address_fails_at_once_and_counts_as_no_wait() {
+    let router = super::router(&[&Arc::new(FakeNode::leading())]);
+    let began = tokio::time::Instant::now();
+    let refused = router.at_leader(GROUP, |_| async { Err::<(), _>(AWAITED) }).await;
+    assert_eq!((refused, began.elapsed()), (Err(AWAITED), Duration::ZERO));
+    assert_eq!(router.retry_waits().total(), WaitCounts::default());
 }

@@ -369,7 +369,7 @@ fn cause(text: &str) -> Cow<'static, str> {
 
 /// Released versions send and recognise these errors as texts, which therefore never change.
 const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
-const NAMED_OUTAGES: [Outage; 7] = [
+const NAMED_OUTAGES: [Outage; 8] = [
     Outage::Unreachable,
     Outage::AccountMoving,
     Outage::NoBackups,
@@ -377,6 +377,7 @@ const NAMED_OUTAGES: [Outage; 7] = [
     Outage::ReplicaBehind,
     Outage::NewVoterBehind,
     Outage::QuorumBehind,
+    Outage::AccountsAwaited,
 ];
 const NAMED_LIMITS: [ReachedLimit; 7] = [
     ReachedLimit::SharedAddress,

@@ -490,7 +490,7 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
     use crate::ReachedLimit::{OtherOwner, ScriptBudget, SourceTimeout, UploadBudget};
     let limit = |text: &str| Kind::Limit(text.to_owned());
     let outage = |text: &str| Kind::Unavailable(text.to_owned());
-    let cases: [(StoreError, Kind); 12] = [
+    let cases: [(StoreError, Kind); 13] = [
         (
             crate::Outage::ReplicaBehind.into(),
             outage("the replica is catching up"),
@@ -510,6 +510,10 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
         (
             crate::Outage::AccountMoving.into(),
             outage("the account is being moved"),
+        ),
+        (
+            crate::Outage::AccountsAwaited.into(),
+            outage("accounts have yet to return from the backup; see `facteur doctor`"),
         ),
         (
             crate::Outage::NoBackups.into(),

@@ -7,6 +7,7 @@ use diagnosis::Resource;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
+use replicas::WaitCause;
 use router::Router;
 use rpc::WaitReport;
 use storage_node::Node;
@@ -40,13 +41,19 @@ impl Waits {
             logs.push((Resource::Storage, router.retry_waits().clone()));
             logs.push((Resource::Content, router.content_waits().clone()));
         }
-        logs.extend(node.map(|node| {
-            (
+        if let Some(node) = node {
+            logs.push((
                 Resource::PasswordHashing,
                 node.authenticator().hashing_waits().clone(),
-            )
-        }));
-        logs.extend(node.map(|node| (Resource::Disk, node.disk_waits().clone())));
+            ));
+            for (resource, cause) in [
+                (Resource::Disk, WaitCause::Disk),
+                (Resource::Cpu, WaitCause::Cpu),
+                (Resource::Threads, WaitCause::Other),
+            ] {
+                logs.push((resource, node.read_waits().log(cause).clone()));
+            }
+        }
         self.0.get_or_init(|| Sources {
             logs,
             routers,

@@ -136,7 +136,7 @@ pub(super) async fn local_content(
     let read = store
         .content_pool()
         .run_as(effort, move || read_one_slice(&reader, group, &parts, policy).0);
-    let mut chunks = store.disk_waits().watch(read).await.unwrap_or_default();
+    let mut chunks = store.read_waits().watch(read).await.unwrap_or_default();
     // The content must end with a whole range. IMAP cannot report a failure within a message, except by disconnecting.
     chunks.truncate(
         chunks
@@ -368,7 +368,7 @@ async fn read_in_slices(
             ReadScheduling::Shared => store.disk_pool().run(owner.1, read).await,
         }
     };
-    let (mut chunks, failure) = store.disk_waits().watch(first).await?;
+    let (mut chunks, failure) = store.read_waits().watch(first).await?;
     if failure.is_some() || chunks.len() == parts.len() {
         return Ok((chunks, failure));
     }
@@ -379,7 +379,7 @@ async fn read_in_slices(
         let reader = store.clone();
         let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
         store
-            .disk_waits()
+            .read_waits()
             .watch(store.disk_pool().run_each(owner.1, rest, read))
             .await
     }));

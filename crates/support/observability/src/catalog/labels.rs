@@ -265,7 +265,15 @@ pub(super) const ADMISSION: Label = Label {
 
 pub(super) const RESOURCE: Label = Label {
     name: "resource",
-    values: Values::Listed(&["cpu", "memory", "storage", "content", "password-hashing", "disk"]),
+    values: Values::Listed(&[
+        "cpu",
+        "memory",
+        "storage",
+        "content",
+        "password-hashing",
+        "disk",
+        "threads",
+    ]),
 };
 
 pub(super) const WAIT: Label = Label {
