@@ -9,7 +9,7 @@ use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::program::ProgramOutput;
 use cluster_tests::s3::{Gateway, S3};
-use cluster_tests::server::ACCOUNTS;
+use cluster_tests::server::{ACCOUNTS, PASSWORD};
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, mail, wait, watch};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -47,6 +47,74 @@ fn saved_inbox(directory: &Path, cluster: &str) -> String {
     let reader = Server::start_process(saving_to(ServerOptions::default(), directory));
     await_status(&reader, "has found another one in its backup");
     reader.admin_ok(&["backup", "show", ALICE, "--from", cluster, "--mailbox", "INBOX"])
+}
+
+/// Leaves the backup of a cluster with accounts in a directory, and returns that cluster's ID.
+fn lose_cluster(directory: &Path) -> String {
+    let mut lost = Server::start_with(saving_to(ServerOptions::default(), directory));
+    lost.admin_ok(&["backup"]);
+    let id = cluster_id(&lost);
+    lost.stop();
+    id
+}
+
+fn await_predecessor(server: &Server, cluster: &str) {
+    let fix = format!("restore --all --from {cluster}");
+    wait::until(&fix, || {
+        server
+            .administer(&["doctor"], "")
+            .text()
+            .contains(&fix)
+            .then_some(())
+    });
+}
+
+fn change_destination(server: &mut Server, directory: &Path) {
+    server.stop();
+    server.reconfigure(|options| saving_to(options, directory));
+    server.restart();
+}
+
+#[test]
+fn new_installation_does_not_wait_for_a_backup_without_accounts() {
+    let scratch = Scratch::new();
+    let options = || saving_to(ServerOptions::default(), &scratch.join("share"));
+    let mut erased = Server::start_process(options());
+    erased.admin_ok(&["backup"]);
+    erased.stop();
+    await_status(&Server::start_process(options()), "All is well");
+}
+
+#[test]
+fn new_installation_waits_until_another_destination_works_and_has_no_accounts() {
+    let scratch = Scratch::new();
+    let [first, second, empty] = ["first", "second", "empty"].map(|name| scratch.join(name));
+    let [at_first, at_second] = [&first, &second].map(|directory| lose_cluster(directory));
+    let users = scratch.file("users", format!("{ALICE}:{{PLAIN}}{PASSWORD}\n"));
+    let options = ServerOptions::default()
+        .set("identity", "sources", "[\"accounts\", \"passwd-file\"]")
+        .set("identity", "passwd_file", &format!("{users:?}"));
+    let mut server = Server::start_process(saving_to(options, &first));
+    await_predecessor(&server, &at_first);
+    let refusal = Imap::try_login(server.access(), ALICE).expect_err("a refusal");
+    assert!(refusal.to_string().contains("UNAVAILABLE"), "{refusal}");
+    server.assert_check_passes("load");
+
+    server.stop();
+    fs::remove_dir_all(first.join("clusters").join(&at_first)).expect("removed");
+    server.restart();
+    server.admin_ok(&["backup"]);
+    await_predecessor(&server, &at_first);
+
+    change_destination(&mut server, &scratch.file("file", "").join("unreadable"));
+    assert!(!server.administer(&["backup"], "").status.success());
+    await_predecessor(&server, &at_first);
+
+    change_destination(&mut server, &second);
+    await_predecessor(&server, &at_second);
+
+    change_destination(&mut server, &empty);
+    wait::until("a login", || Imap::try_login(server.access(), ALICE).ok());
 }
 
 #[test]

@@ -93,6 +93,8 @@ pub enum BackupStep {
     CatchUp(CatchUpStep),
     /// Names an unknown [`BackupState::predecessor`].
     FindPredecessor(ClusterId),
+    /// Names another one, unless the wait has ended.
+    ReplacePredecessor(ClusterId),
     /// Clears it.
     ForgetPredecessor,
     /// Raises [`BackupState::restored_mail_until`].
@@ -183,6 +185,9 @@ impl BackupState {
             BackupStep::FindPredecessor(cluster) if self.predecessor == Some(PredecessorCluster::Unknown) => {
                 self.predecessor = Some(PredecessorCluster::Found(cluster));
             }
+            BackupStep::ReplacePredecessor(cluster) => {
+                self.predecessor = self.predecessor.map(|_| PredecessorCluster::Found(cluster));
+            }
             BackupStep::ForgetPredecessor => self.predecessor = None,
             BackupStep::HoldRestoredMail(until) => {
                 self.restored_mail_until = self.restored_mail_until.max(Some(until))
@@ -235,7 +240,14 @@ mod tests {
         );
         state.step(BackupStep::ForgetPredecessor, Takeover(0));
         state.step(found, Takeover(0));
+        state.step(BackupStep::ReplacePredecessor(ClusterId([2; 16])), Takeover(0));
         assert!(!state.may_lack_accounts());
+    }
+
+    #[test]
+    fn waiting_for_another_predecessor_needs_level_16() {
+        let command = crate::Command::Backup(BackupStep::ReplacePredecessor(ClusterId([2; 16])));
+        assert_eq!(command.feature_level(), crate::FeatureLevel(16));
     }
 
     #[test]

@@ -150,6 +150,7 @@ impl Command {
                 | BackupStep::ForgetPredecessor
                 | BackupStep::HoldRestoredMail(_),
             ) => FeatureLevel::PREDECESSOR_CHECKS,
+            Self::Backup(BackupStep::ReplacePredecessor(_)) => FeatureLevel::CHANGED_PREDECESSOR,
             Self::Backup(BackupStep::CatchUp(CatchUpStep::Narrow(Awaited {
                 accounts: Some(_), ..
             }))) => FeatureLevel::CATCH_UP_BY_ACCOUNT,

@@ -20,6 +20,8 @@ impl FeatureLevel {
     pub const LOGIN_NAMES: Self = Self(16);
     /// An account records its last use, and the topology since when that is so.
     pub const LAST_USE: Self = Self(16);
+    /// A new cluster waits for another lost one after its backup destination has changed.
+    pub const CHANGED_PREDECESSOR: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

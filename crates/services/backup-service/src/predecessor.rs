@@ -2,10 +2,13 @@
 
 use backup::Destination;
 use mailstore::{ClusterId, StoreError};
-use topology::{BackupStep, PredecessorCluster};
+use topology::{BackupStep, FeatureLevel, PredecessorCluster, Topology};
 
+use crate::agent::BackupAgent;
 use crate::error::store_error;
 use crate::node_backups::NodeBackups;
+
+const NO_OTHER_CLUSTER: &str = "the backup has no other cluster with accounts";
 
 /// Returns the cluster that a new one with this ID may replace.
 ///
@@ -33,8 +36,11 @@ impl NodeBackups {
         if !agent.options.has_identity_source && self.leads_an_account().await? {
             return self.forget_predecessor("it has its first account").await;
         }
+        if let Some(PredecessorCluster::Found(awaited)) = known.backup.predecessor {
+            return self.follow_destination(agent, &known, awaited).await;
+        }
         // Until then, the destination may hang.
-        if known.backup.predecessor != Some(PredecessorCluster::Unknown) || !self.is_writer() {
+        if !self.is_writer() {
             return Ok(());
         }
         match find_predecessor(&agent.options.destination, known.cluster)
@@ -42,8 +48,54 @@ impl NodeBackups {
             .map_err(store_error)?
         {
             Some(cluster) => self.record(BackupStep::FindPredecessor(cluster)).await,
-            None => self.forget_predecessor("the backup has no other cluster").await,
+            None => self.forget_predecessor(NO_OTHER_CLUSTER).await,
         }
+    }
+
+    /// Looks for the predecessor again if the operator has chosen another destination. If the same one has turned empty, its share may
+    /// merely be unmounted, so that changes nothing.
+    async fn follow_destination(
+        &self,
+        agent: &BackupAgent,
+        known: &Topology,
+        awaited: ClusterId,
+    ) -> Result<(), StoreError> {
+        // The setting only changes with a restart.
+        if *agent.predecessor_checked_at.lock() == Some(known.feature_level) {
+            return Ok(());
+        }
+        let destination = &agent.options.destination;
+        match destination.differs_from_examined().await.map_err(store_error)? {
+            None => destination.mark_examined().await.map_err(store_error)?,
+            Some(false) => {}
+            Some(true) if self.is_writer() => {
+                self.examine_new_destination(destination, known, awaited).await?
+            }
+            Some(true) => return Ok(()),
+        }
+        *agent.predecessor_checked_at.lock() = Some(known.feature_level);
+        Ok(())
+    }
+
+    async fn examine_new_destination(
+        &self,
+        destination: &Destination,
+        known: &Topology,
+        awaited: ClusterId,
+    ) -> Result<(), StoreError> {
+        let found = find_predecessor(destination, known.cluster).await;
+        let Some(found) = found.map_err(store_error)? else {
+            return self.forget_predecessor(NO_OTHER_CLUSTER).await;
+        };
+        if found != awaited {
+            if known.feature_level < FeatureLevel::CHANGED_PREDECESSOR {
+                tracing::warn!(%awaited, %found, "the new backup destination has another cluster; waiting for it needs `facteur cluster finalize-upgrade`");
+                return Ok(());
+            }
+            self.record(BackupStep::ReplacePredecessor(found)).await?;
+            tracing::info!(%awaited, %found, "the new backup destination has another cluster; waiting for its accounts instead");
+        }
+        destination.mark_examined().await.map_err(store_error)
     }
 
     pub(crate) async fn forget_predecessor(&self, reason: &'static str) -> Result<(), StoreError> {

@@ -25,7 +25,7 @@ pub struct Overview {
 }
 
 impl Repository {
-    /// Returns the other cluster at this destination that has last served users.
+    /// Returns the other cluster at this destination that has last served users. One without accounts has not.
     ///
     /// # Errors
     /// When the destination does not respond.
@@ -33,10 +33,9 @@ impl Repository {
         let mut others = Vec::new();
         let mut clusters = self.clusters().await?;
         clusters.retain(|other| other.cluster() != self.cluster());
-        let has_choice = clusters.len() > 1;
         for other in clusters {
             if let Some(period) = other.saved_period().await?
-                && (!has_choice || other.may_have_accounts().await?)
+                && other.may_have_accounts().await?
             {
                 others.push((period, other.cluster()));
             }

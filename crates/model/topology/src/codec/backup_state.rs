@@ -75,6 +75,7 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
         BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
         BackupStep::Claim(claim) => Step::Claim(claim.0),
         BackupStep::FindPredecessor(cluster) => Step::FindPredecessor(write_cluster(cluster)),
+        BackupStep::ReplacePredecessor(cluster) => Step::ReplacePredecessor(write_cluster(cluster)),
         BackupStep::ForgetPredecessor => Step::ForgetPredecessor(true),
         BackupStep::HoldRestoredMail(until) => Step::HoldRestoredMail(until.0),
         BackupStep::CatchUp(step) => match step.clone() {
@@ -114,6 +115,7 @@ pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeErr
         Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),
         Step::Claim(claim) => BackupStep::Claim(Timestamp(claim)),
         Step::FindPredecessor(cluster) => BackupStep::FindPredecessor(read_cluster(&cluster)?),
+        Step::ReplacePredecessor(cluster) => BackupStep::ReplacePredecessor(read_cluster(&cluster)?),
         Step::ForgetPredecessor(_) => BackupStep::ForgetPredecessor,
         Step::HoldRestoredMail(until) => BackupStep::HoldRestoredMail(Timestamp(until)),
         Step::EnableJob(_) => BackupStep::CatchUp(CatchUpStep::Enable),

@@ -279,6 +279,7 @@ fn backup_steps_round_trip() {
         BackupStep::BeginRestore(ClusterId([1; 16])),
         BackupStep::FinishRestore(ClusterId([1; 16])),
         BackupStep::GiveUp,
+        BackupStep::ReplacePredecessor(ClusterId([1; 16])),
         BackupStep::Finish(takeover),
         BackupStep::MarkUnforced,
         BackupStep::Yield(Timestamp(4)),

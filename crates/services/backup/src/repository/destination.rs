@@ -18,6 +18,8 @@ use crate::error::{Error, Result};
 /// File in the data directory that names the backup directory in use. It distinguishes an unmounted share from a new,
 /// empty directory after a restart.
 const RECORD: &str = "backup-directory";
+/// File in the data directory that names the destination at which the node has last looked for a lost cluster.
+const EXAMINED: &str = "backup-examined";
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Where a storage node keeps backups.
@@ -89,6 +91,34 @@ impl Destination {
             .iter()
             .filter_map(|name| name.strip_prefix(&prefix))
             .any(|rest| !rest.starts_with(&place)))
+    }
+
+    /// Returns whether this destination is not the one that was last [marked as examined](Self::mark_examined); `None` if none was.
+    ///
+    /// # Errors
+    /// When the data directory cannot be read.
+    pub async fn differs_from_examined(&self) -> Result<Option<bool>> {
+        self.blocking(|this| {
+            let file = this.data_dir.join(EXAMINED);
+            match fs::read_to_string(&file) {
+                // A crash can leave the file empty.
+                Ok(name) if name.is_empty() => Ok(None),
+                // As paths, so that a trailing slash is no change.
+                Ok(name) => Ok(Some(Path::new(&name) != Path::new(&this.location.to_string()))),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                Err(source) => Err(Error::io(&file, source)),
+            }
+        })
+        .await
+    }
+
+    /// Records that the cluster knows which other cluster has saved to this destination.
+    ///
+    /// # Errors
+    /// When the data directory is not writable.
+    pub async fn mark_examined(&self) -> Result<()> {
+        self.blocking(|this| this.write_record(EXAMINED, this.location.to_string().as_bytes()))
+            .await
     }
 
     /// Where the machine's boot is unknown, every ID is a new one.
@@ -165,10 +195,14 @@ impl Destination {
         if self.is_recorded(directory) {
             return Ok(());
         }
-        let record = self.data_dir.join(RECORD);
+        self.write_record(RECORD, directory.as_os_str().as_bytes())
+    }
+
+    fn write_record(&self, name: &str, content: &[u8]) -> Result<()> {
+        let record = self.data_dir.join(name);
         let write = || -> io::Result<()> {
             let mut file = File::create(&record)?;
-            file.write_all(directory.as_os_str().as_bytes())?;
+            file.write_all(content)?;
             file.sync_all()?;
             File::open(&self.data_dir)?.sync_all()
         };
