@@ -157,6 +157,17 @@ impl ClusterState {
         splits
     }
 
+    /// Returns the name of an account in a stuck slot, if it has one and its group has been measured.
+    #[must_use]
+    pub fn stuck_account(&self, slot: Slot) -> Option<&str> {
+        let reports = self.reports.values().filter_map(|report| report.layout.as_ref());
+        let mut accounts = reports
+            .flat_map(|report| &report.usage)
+            .flat_map(|usage| &usage.stuck_accounts);
+        let found = accounts.find(|stuck| stuck.slot == u32::from(slot.0))?;
+        Some(&found.account)
+    }
+
     /// Returns the nodes whose garbage keeps a split waiting, with its size.
     #[must_use]
     pub fn garbage_in_the_way(&self) -> Vec<(NodeId, u64)> {

@@ -50,7 +50,7 @@ pub(crate) struct SlotMoveCache {
 }
 
 impl SlotMoveCache {
-    /// Returns a copy id that is unique within the term. A restarted process leads in a later term.
+    /// Returns a copy id above all earlier ones of a group's leaders. A restarted process leads in a later term.
     pub(crate) fn new_copy(&self, term: u64) -> u64 {
         (term << u32::BITS) | u64::from(self.copies.fetch_add(1, Ordering::Relaxed))
     }

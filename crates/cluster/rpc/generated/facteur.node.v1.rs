@@ -1523,9 +1523,20 @@ pub struct UsageReport {
     /// There is a backup, and it has no run with all these slots yet.
     #[prost(bool, tag = "4")]
     pub awaits_backup: bool,
-    /// By how much its bodies have grown since the measurement.
+    /// By how much its bodies have grown since its present slot move began.
     #[prost(uint64, tag = "5")]
     pub grown_bytes: u64,
+    /// An account of each stuck slot that has one.
+    #[prost(message, repeated, tag = "6")]
+    pub stuck_accounts: ::prost::alloc::vec::Vec<StuckAccount>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StuckAccount {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    /// Its address, or its ID if it is removed or unreadable.
+    #[prost(string, tag = "2")]
+    pub account: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotUsage {

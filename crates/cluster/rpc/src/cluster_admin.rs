@@ -287,6 +287,10 @@ mod tests {
             slots: vec![crate::SlotUsage { slot: 5, bytes: 6 }],
             awaits_backup: true,
             grown_bytes: 8,
+            stuck_accounts: vec![crate::StuckAccount {
+                slot: 5,
+                account: "anna@example.org".to_owned(),
+            }],
         };
         crate::LayoutReport {
             capacity_bytes: 7,

@@ -45,8 +45,19 @@ pub struct UsageReport {
     pub slots: Vec<SlotUsage>,
     /// Whether there is a backup, and it has no run with all these slots yet.
     pub awaits_backup: bool,
-    /// By how much its bodies have grown since the measurement.
+    /// By how much its bodies have grown since its present slot move began.
     pub grown_bytes: u64,
+    /// An account of each stuck slot that has one.
+    pub stuck_accounts: Vec<StuckAccount>,
+}
+
+/// An account whose slot has failed to move.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StuckAccount {
+    /// The slot's number.
+    pub slot: u32,
+    /// The account's address, or its ID if it is removed or unreadable.
+    pub account: String,
 }
 
 /// The mail in one slot.
@@ -63,6 +74,7 @@ messages! {
         body_bytes, live_bytes, capacity_bytes, departed, behind, usage, has_failing_backups, rebalances, group_bytes_max,
         stalled_splits, paused => paused_seconds as Seconds,
     };
-    UsageReport => UsageReport { group, slot_count, slots, awaits_backup, grown_bytes };
+    UsageReport => UsageReport { group, slot_count, slots, awaits_backup, grown_bytes, stuck_accounts };
+    StuckAccount => StuckAccount { slot, account };
     SlotUsage => SlotUsage { slot, bytes };
 }

@@ -48,7 +48,7 @@ pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
     ReplicaProgress,
 };
-pub use layout_report::{LayoutReport, SlotUsage, UsageReport};
+pub use layout_report::{LayoutReport, SlotUsage, StuckAccount, UsageReport};
 pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{

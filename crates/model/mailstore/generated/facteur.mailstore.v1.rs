@@ -4043,6 +4043,9 @@ pub struct InstallRows {
     /// Set if the copy has only the rows that have changed, from feature level 15 on.
     #[prost(message, optional, tag = "7")]
     pub amends: ::core::option::Option<Amendment>,
+    /// A first chunk is rejected if the same move has begun a copy with a higher ID. From feature level 16 on.
+    #[prost(bool, tag = "8")]
+    pub is_ordered: bool,
 }
 /// What makes a chunk a change of an earlier copy.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

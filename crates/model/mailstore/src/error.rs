@@ -157,7 +157,7 @@ pub enum Rejection {
     #[error("outgoing queue is full")]
     OutgoingQueueFull,
     /// The tracking records, or the message itself, changed after the scripts ran. Nothing was applied and the request
-    /// is not recorded, so the caller runs the scripts again.
+    /// is not recorded, so the caller runs the scripts again. A slot move gets it for a copy that a later one has overtaken.
     #[error("conflict with a concurrent delivery or change")]
     DecisionConflict,
     /// The account's IMAPSIEVE event queue is full.

@@ -596,7 +596,7 @@ pub struct Fork {
 pub struct BackupStep {
     #[prost(
         oneof = "backup_step::Step",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
     )]
     pub step: ::core::option::Option<backup_step::Step>,
 }
@@ -647,6 +647,9 @@ pub mod backup_step {
         ForgetPredecessor(bool),
         #[prost(uint64, tag = "20")]
         HoldRestoredMail(u64),
+        /// From feature level 16 on.
+        #[prost(bytes, tag = "21")]
+        ReplacePredecessor(::prost::bytes::Bytes),
     }
 }
 /// The job that merges abandoned histories, by the numbers of its passes.

@@ -22,6 +22,8 @@ impl FeatureLevel {
     pub const LAST_USE: Self = Self(16);
     /// A new cluster waits for another lost one after its backup destination has changed.
     pub const CHANGED_PREDECESSOR: Self = Self(16);
+    /// A slot move refuses a copy of a subject that began before its last one.
+    pub const ORDERED_COPIES: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

@@ -35,7 +35,7 @@ pub struct GroupUsage {
     pub slot_bytes: BTreeMap<Slot, u64>,
     /// Whether there is a backup, and it has no run with all these slots yet.
     pub awaits_backup: bool,
-    /// By how much its bodies have grown since the measurement, which is not repeated while slots move.
+    /// By how much its bodies have grown since its present slot move began.
     pub grown_bytes: u64,
 }
 

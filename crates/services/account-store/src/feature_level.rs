@@ -129,6 +129,7 @@ fn required_level(command: &Command) -> FeatureLevel {
             | SlotStep::Own
             | SlotStep::Refuse => FeatureLevel::default(),
         },
+        Command::Rows(RowsCommand::Install(piece)) if piece.is_ordered => FeatureLevel::ORDERED_COPIES,
         Command::Rows(RowsCommand::Install(piece)) if piece.amends.is_some() => {
             FeatureLevel::UNATTENDED_SPLITS
         }

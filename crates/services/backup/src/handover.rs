@@ -370,6 +370,7 @@ impl GroupState {
             last: true,
             rows: into_chunks(copied).concat(),
             amends: None,
+            is_ordered: false,
         };
         let install = Entry {
             subject: Subject::Account(id),

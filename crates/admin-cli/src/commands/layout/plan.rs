@@ -2,7 +2,7 @@
 
 use cluster_state::SplitState;
 use diagnosis::{ClusterState, format_groups};
-use mailstore::ids::NodeId;
+use mailstore::ids::{NodeId, Slot};
 use serde_json::{Value, json};
 use topology::{Hold, Shares, Topology};
 
@@ -116,21 +116,25 @@ pub(super) fn show(
         )?;
     }
     if !layout.stuck.is_empty() {
-        let slots = layout
-            .stuck
-            .iter()
-            .map(|slot| slot.0.to_string())
-            .collect::<Vec<_>>()
-            .join(", ");
+        let slots = stuck_slots(snapshot);
         writeln!(
             console.output,
-            "\nSlots that failed to move, and that splits leave alone: {slots}."
+            "\nSlots that failed to move, and that splits leave alone (group move-slots --account): {slots}."
         )?;
     }
     if layout.is_paused {
         writeln!(console.output, "\nThe layout is paused (layout resume).")?;
     }
     Ok(())
+}
+
+fn stuck_slots(state: &ClusterState) -> String {
+    let describe = |slot: Slot| match state.stuck_account(slot) {
+        Some(account) => format!("{} ({account})", slot.0),
+        None => slot.0.to_string(),
+    };
+    let slots: Vec<_> = state.topology.layout.stuck.iter().map(describe).collect();
+    slots.join(", ")
 }
 
 fn show_splits(
@@ -233,12 +237,15 @@ fn value(snapshot: &ClusterSnapshot, rebalance_plan: &RebalancePlan) -> Value {
             "used_percent_then": percent(snapshot, then.as_ref(), *id),
         })
     };
+    let stuck_account =
+        |slot: Slot| Some(json!({ "slot": slot.0, "account": snapshot.stuck_account(slot)? }));
     json!({
         "changes": rebalance_plan.steps.iter().map(step).collect::<Vec<_>>(),
         "nodes": snapshot.topology.nodes.keys().map(node).collect::<Vec<_>>(),
         "splits": snapshot.splits().iter().map(|split| split_value(snapshot, split)).collect::<Vec<_>>(),
         "pinned": snapshot.topology.layout.pinned.iter().map(|group| group.0).collect::<Vec<_>>(),
         "split_limit_bytes": snapshot.split_limit(),
+        "stuck_accounts": snapshot.topology.layout.stuck.iter().filter_map(stuck_account).collect::<Vec<_>>(),
         "stuck_slots": snapshot.topology.layout.stuck.iter().map(|slot| slot.0).collect::<Vec<_>>(),
         "paused": snapshot.topology.layout.is_paused,
     })
@@ -268,4 +275,41 @@ fn shares(state: &ClusterState, plan: &RebalancePlan) -> [Option<Shares>; 2] {
 fn percent(state: &ClusterState, shares: Option<&Shares>, node: NodeId) -> Option<u64> {
     let shares = shares.filter(|_| state.is_reachable(node))?;
     Some(shares.used(node).as_percent())
+}
+
+#[cfg(test)]
+mod tests {
+    use mailstore::GroupId;
+    use rpc::{LayoutReport, StuckAccount, UsageReport};
+    use topology::FeatureLevel;
+
+    use super::*;
+
+    #[test]
+    fn plan_names_an_account_of_each_stuck_slot_that_has_one() {
+        let (mut topology, mut reports) = simulation::three_nodes(FeatureLevel::NEWEST, Some(0));
+        topology.layout.stuck = [Slot(5), Slot(7)].into_iter().collect();
+        let usage = UsageReport {
+            group: GroupId(1),
+            slot_count: 0,
+            slots: Vec::new(),
+            awaits_backup: false,
+            grown_bytes: 0,
+            stuck_accounts: vec![StuckAccount {
+                slot: 5,
+                account: "anna@example.org".to_owned(),
+            }],
+        };
+        reports[0].layout = Some(LayoutReport {
+            usage: vec![usage],
+            ..LayoutReport::default()
+        });
+        let snapshot = ClusterSnapshot(ClusterState::new(topology, reports));
+        assert_eq!(stuck_slots(&snapshot), "5 (anna@example.org), 7");
+        let plan = value(&snapshot, &snapshot.rebalance_plan());
+        assert_eq!(
+            plan["stuck_accounts"],
+            json!([{ "slot": 5, "account": "anna@example.org" }])
+        );
+    }
 }

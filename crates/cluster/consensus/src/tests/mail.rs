@@ -229,6 +229,7 @@ fn rows_command() -> impl Strategy<Value = (Subject, Command)> {
             copy,
             source_index: 1,
             amends: None,
+            is_ordered: false,
             piece,
             last,
             rows: vec![CopiedRow {

@@ -68,6 +68,7 @@ fn set_limit(state: &mut ClusterState, rebalances: bool) {
         slots,
         awaits_backup: false,
         grown_bytes: 0,
+        stuck_accounts: Vec::new(),
     }];
     report.rebalances = rebalances;
     for report in state

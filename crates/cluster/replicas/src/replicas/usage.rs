@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use consensus::account_of;
+use consensus::{Subject, account_of};
 use jobs::{Job, JobName, Round, Runner, Schedule};
+use mailstore::account::AccountState;
+use mailstore::slots::SlotSet;
 use mailstore::{GroupId, Slot, StoreError};
 use mailstore_engine::read;
-use rpc::{LayoutReport, SlotUsage, UsageReport};
+use rpc::{LayoutReport, SlotUsage, StuckAccount, UsageReport};
 use tokio::time::Instant;
 use topology::Epoch;
-use topology::{DiskSpace, DiskUsage, Topology};
+use topology::{DiskSpace, DiskUsage, MoveOutcome, Topology};
 
 use super::Replicas;
 use crate::rounds::GroupFailures;
@@ -48,6 +50,8 @@ struct Bodies {
     /// The part of them whose slots have left, assuming that mail is spread evenly.
     departed_bytes: u64,
     departed_at: Instant,
+    /// Their size before the present move. Every replica follows it, so that a new leader knows how far the copy is.
+    bytes_before_move: u64,
 }
 
 impl Bodies {
@@ -57,10 +61,15 @@ impl Bodies {
             bytes,
             departed_bytes: 0,
             departed_at: Instant::now(),
+            bytes_before_move: bytes,
         }
     }
 
-    fn update(&mut self, slot_count: usize, bytes: u64) {
+    fn update(&mut self, slot_count: usize, bytes: u64, is_moving: bool) {
+        // One batch can follow another between two updates.
+        if !is_moving || slot_count != self.slot_count {
+            self.bytes_before_move = bytes;
+        }
         if slot_count < self.slot_count {
             let per_slot = (self.bytes - self.departed_bytes) / self.slot_count as u64;
             self.departed_bytes += per_slot * (self.slot_count - slot_count) as u64;
@@ -83,12 +92,14 @@ struct Measurement {
     body_bytes: u64,
     slot_count: usize,
     slot_bytes: BTreeMap<Slot, u64>,
+    /// The cluster's stuck slots at the time, and an account of each that this group has.
+    stuck: SlotSet,
+    stuck_accounts: Vec<StuckAccount>,
 }
 
 impl Measurement {
-    fn is_current(&self, slot_count: usize, body_bytes: u64) -> bool {
-        self.slot_count == slot_count
-            && self.at.elapsed() < MEASURE_INTERVAL
+    fn is_recent(&self, body_bytes: u64) -> bool {
+        self.at.elapsed() < MEASURE_INTERVAL
             && body_bytes <= self.body_bytes + self.body_bytes / GROWTH_DIVISOR
     }
 }
@@ -115,7 +126,7 @@ impl Job for Measuring {
             self.slot_counts = topology.slots.counts();
             replicas.follow_splits(&topology);
         }
-        replicas.follow_bodies(&self.slot_counts);
+        replicas.follow_bodies(&topology, &self.slot_counts);
         let mut failures = GroupFailures::default();
         for group in replicas.inner.groups.all() {
             let id = group.id();
@@ -228,7 +239,8 @@ impl Replicas {
                 grown_bytes: state
                     .bodies
                     .get(id)
-                    .map_or(0, |bodies| bodies.bytes.saturating_sub(measured.body_bytes)),
+                    .map_or(0, |bodies| bodies.bytes.saturating_sub(bodies.bytes_before_move)),
+                stuck_accounts: measured.stuck_accounts.clone(),
             }
         });
         let departed = state
@@ -272,7 +284,7 @@ impl Replicas {
         *progress = steps.map(since).collect();
     }
 
-    fn follow_bodies(&self, slot_counts: &BTreeMap<GroupId, usize>) {
+    fn follow_bodies(&self, topology: &Topology, slot_counts: &BTreeMap<GroupId, usize>) {
         let groups = self.inner.groups.all().into_iter().map(|group| group.id());
         let sizes: BTreeMap<_, _> = groups
             .map(|id| (id, self.inner.content.size_of_group(id)))
@@ -286,15 +298,22 @@ impl Replicas {
                 .bodies
                 .entry(id)
                 .or_insert_with(|| Bodies::new(slot_count, bytes));
-            bodies.update(slot_count, bytes);
+            bodies.update(slot_count, bytes, topology.is_moving_slots(id));
         }
     }
 
-    /// Sums the quota usage of a group's accounts by slot, unless the last sums are current or its slots are moving.
+    /// Sums the quota usage of a group's accounts by slot, unless the last sums are current or its slots are changing hands.
     async fn measure(&self, topology: &Topology, id: GroupId, slot_count: usize) -> Result<(), StoreError> {
         let body_bytes = self.inner.content.size_of_group(id);
-        let is_current = |measured: &Measurement| measured.is_current(slot_count, body_bytes);
-        if topology.is_moving_slots(id)
+        let stuck = &topology.layout.stuck;
+        // A copy adds bodies all the time, but changes no sum. It can take hours, so a new leader measures meanwhile.
+        let is_current = |measured: &Measurement| {
+            measured.slot_count == slot_count
+                && measured.stuck == *stuck
+                && (topology.is_moving_slots(id) || measured.is_recent(body_bytes))
+        };
+        let mut moves = topology.moves.values();
+        if moves.any(|moved| (moved.from == id || moved.to == id) && moved.outcome != MoveOutcome::Open)
             || self
                 .inner
                 .usage
@@ -317,6 +336,8 @@ impl Replicas {
                 *slot_bytes.entry(slot).or_default() += bytes;
             }
         }
+        let stuck_here = stuck.iter().filter(|slot| topology.slots.group_of(*slot) == id);
+        let stuck_accounts = self.account_of_each(id, stuck_here.collect()).await?;
         let measurements = &mut self.inner.usage.lock().measurements;
         let earlier = measurements
             .get(&id)
@@ -330,9 +351,42 @@ impl Replicas {
                 body_bytes,
                 slot_count,
                 slot_bytes,
+                stuck: stuck.clone(),
+                stuck_accounts,
             },
         );
         Ok(())
+    }
+
+    /// Names an account of each slot that has one, as `group move-slots --account` takes it.
+    async fn account_of_each(&self, id: GroupId, slots: SlotSet) -> Result<Vec<StuckAccount>, StoreError> {
+        if slots.is_empty() {
+            return Ok(Vec::new());
+        }
+        let group = self.group(id)?;
+        let wanted =
+            move |name: &Subject| account_of(name).is_some_and(|account| slots.contains(account.slot()));
+        let accounts = group.subjects_where(wanted, |rows| read::account(rows));
+        let mut names = BTreeMap::new();
+        for (subject, _, stored) in accounts.await.map_err(|error| self.store_error(&error))? {
+            let Some(account) = account_of(&subject) else {
+                continue;
+            };
+            let name = match stored {
+                Ok(None) => continue,
+                Ok(Some(stored)) if !matches!(stored.state, AccountState::Removed { .. }) => {
+                    stored.address.to_string()
+                }
+                // The address of a removed account may have a new owner.
+                Ok(Some(_)) | Err(_) => account.to_string(),
+            };
+            names.insert(account.slot(), name);
+        }
+        let named = names.into_iter().map(|(slot, account)| StuckAccount {
+            slot: slot.0.into(),
+            account,
+        });
+        Ok(named.collect())
     }
 }
 
@@ -344,11 +398,25 @@ mod tests {
     async fn bodies_of_departed_slots_count_until_they_are_swept() {
         let mut bodies = Bodies::new(100, 1000);
         for (slots, bytes, departed) in [(100, 2000, 0), (50, 2100, 1000), (25, 2100, 1550), (25, 600, 50)] {
-            bodies.update(slots, bytes);
+            bodies.update(slots, bytes, false);
             assert_eq!(bodies.departed_bytes, departed, "{slots} slots, {bytes} bytes");
         }
         tokio::time::advance(DEPARTURE_TIME_MAX).await;
-        bodies.update(25, 600);
+        bodies.update(25, 600, false);
         assert_eq!(bodies.departed_bytes, 0);
+    }
+
+    #[test]
+    fn growth_counts_from_the_start_of_each_batch() {
+        let mut bodies = Bodies::new(0, 0);
+        for (slots, bytes, is_moving, before) in [
+            (0, 300, true, 0),
+            (10, 500, true, 500),
+            (10, 700, true, 500),
+            (10, 800, false, 800),
+        ] {
+            bodies.update(slots, bytes, is_moving);
+            assert_eq!(bodies.bytes_before_move, before, "{slots} slots, {bytes} bytes");
+        }
     }
 }

@@ -227,13 +227,15 @@ impl Pass<'_> {
                     base,
                     removed: std::mem::take(&mut removed),
                 }),
+                is_ordered: self.replicas.feature_level() >= FeatureLevel::ORDERED_COPIES,
             };
-            // The first chunk of a whole copy is only rejected when the slot is not arriving.
+            // The first chunk of a whole copy only gets `SlotStep` when the slot is not arriving.
             let may_be_overtaken = cursor.next_piece > 0 || cursor.base.is_some();
             let install = Command::Rows(RowsCommand::Install(piece));
             match self.replicas.commit(self.target, subject.clone(), install).await {
                 Ok(_) => cursor.next_piece += 1,
                 Err(StoreError::Rejected(Rejection::SlotStep)) if may_be_overtaken => return Ok(false),
+                Err(StoreError::Rejected(Rejection::DecisionConflict)) => return Ok(false),
                 Err(error) => return Err(error),
             }
         }

@@ -43,6 +43,11 @@ fn install(
     if arrived.is_some_and(|arrived| index <= arrived.index) {
         return Ok(Err(Rejection::OutcomeUnknown));
     }
+    // A delayed first chunk would replace newer rows, perhaps after the last pass has checked them.
+    let is_later = |arrived: InstallProgress| arrived.move_id == piece.move_id && arrived.copy > piece.copy;
+    if piece.is_ordered && piece.piece == 0 && arrived.is_some_and(is_later) {
+        return Ok(Err(Rejection::DecisionConflict));
+    }
     let copy = arrived.filter(|arrived| (arrived.move_id, arrived.copy) == (piece.move_id, piece.copy));
     if copy.is_some_and(|copy| piece.piece < copy.next_piece) {
         // A retry after a lost reply.

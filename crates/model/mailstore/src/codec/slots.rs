@@ -90,6 +90,6 @@ impl TryFrom<proto::Amendment> for Amendment {
 }
 
 messages! {
-    InstallRows => InstallRows { move_id => moving, copy, source_index, piece, last, rows as Repeated, amends as Optional };
+    InstallRows => InstallRows { move_id => moving, copy, source_index, piece, last, rows as Repeated, amends as Optional, is_ordered };
     CopiedRow => CopiedRow { key, value, append };
 }

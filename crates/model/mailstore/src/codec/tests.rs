@@ -453,6 +453,7 @@ fn slot_move_entries_match_golden_bytes() {
         piece: 4,
         last: true,
         amends: None,
+        is_ordered: false,
         rows: vec![CopiedRow {
             key: Bytes::from_static(b"k"),
             value: Bytes::from_static(b"v"),

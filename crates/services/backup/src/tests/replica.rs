@@ -250,6 +250,7 @@ impl Replica {
             source_index: 1,
             piece: 0,
             amends: None,
+            is_ordered: false,
             last: true,
             rows: into_chunks(rows).concat(),
         };

@@ -74,6 +74,7 @@ mod slots_fixture;
 mod sorting;
 mod space;
 mod spam_training;
+mod split_reports;
 mod standing;
 mod summary_pages;
 mod support;

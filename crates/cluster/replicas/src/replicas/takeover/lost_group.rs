@@ -62,6 +62,7 @@ impl Replicas {
                 copy,
                 source_index: 0,
                 amends: None,
+                is_ordered: false,
                 piece,
                 last: piece as usize + 1 == count,
                 rows,

@@ -81,6 +81,7 @@ fn piece(number: u32, last: bool, rows: &[(&'static [u8], &'static [u8])]) -> In
         last,
         rows: rows.collect(),
         amends: None,
+        is_ordered: false,
     }
 }
 
@@ -228,6 +229,30 @@ fn chunks_are_installed_in_order_and_once() {
         target.rows.is_empty(),
         "a subject deleted at the source leaves no rows"
     );
+}
+
+#[test]
+fn ordered_copy_does_not_replace_a_later_one_of_its_move() {
+    let install = |move_id, copy, is_ordered| {
+        RowsCommand::Install(InstallRows {
+            move_id: MoveId(move_id),
+            copy,
+            is_ordered,
+            ..piece(0, true, &[(b"\x03a", b"1")])
+        })
+    };
+    let mut target = Group::new(MemoryRows::new());
+    assert_eq!(target.step(5, ACCEPT), DONE);
+    assert_eq!(target.rows_command(install(5, 78, true)), DONE);
+    assert_eq!(
+        target.rows_command(install(5, 77, true)),
+        Err(Rejection::DecisionConflict)
+    );
+    assert_eq!(target.rows_command(install(5, 78, true)), DONE, "again");
+    assert_eq!(target.rows_command(install(5, 77, false)), DONE, "below level 16");
+    assert_eq!(target.step(5, SlotStep::Refuse), DONE);
+    assert_eq!(target.step(6, ACCEPT), DONE);
+    assert_eq!(target.rows_command(install(6, 1, true)), DONE, "another move");
 }
 
 #[test]

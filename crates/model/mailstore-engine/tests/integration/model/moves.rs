@@ -109,6 +109,7 @@ impl Pair {
                 last: number + 1 == count,
                 rows: rows.to_vec(),
                 amends: None,
+                is_ordered: true,
             };
             for _ in 0..=number % 2 {
                 let install = Command::Rows(RowsCommand::Install(piece.clone()));

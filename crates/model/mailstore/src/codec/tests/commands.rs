@@ -529,12 +529,13 @@ pub fn slot_command() -> impl Strategy<Value = SlotCommand> {
 fn rows_command() -> impl Strategy<Value = RowsCommand> {
     let row = (bytes(), bytes(), any::<bool>());
     let row = row.prop_map(|(key, value, append)| CopiedRow { key, value, append });
-    let numbers = (any::<[u64; 3]>(), any::<u32>(), any::<bool>());
+    let numbers = (any::<[u64; 3]>(), any::<u32>(), any::<[bool; 2]>());
     let amends = (any::<u64>(), vec(bytes(), 0..3))
         .prop_map(|(base, removed)| crate::slots::Amendment { base, removed });
     let piece = (numbers, vec(row, 0..3), proptest::option::of(amends));
     let piece = piece.prop_map(
-        |(([move_id, copy, source_index], piece, last), rows, amends)| InstallRows {
+        |(([move_id, copy, source_index], piece, [last, is_ordered]), rows, amends)| InstallRows {
+            is_ordered,
             amends,
             move_id: MoveId(move_id),
             copy,
