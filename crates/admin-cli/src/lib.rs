@@ -66,6 +66,7 @@ pub use connection::{Clients, ConnectionArguments};
 pub use console::{Console, PasswordPrompt};
 pub use error::{CliError, ErrorKind, Exit};
 pub use output::Format;
+pub use output::description::describe_account;
 pub use output::progress::Gauge;
 pub use password::TerminalPrompt;
 pub use run::{execute, run, usage_exit};

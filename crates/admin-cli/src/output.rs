@@ -1,5 +1,6 @@
 //! What commands print with: tables, JSON, lists and progress.
 
+pub(crate) mod description;
 pub(crate) mod json;
 pub(crate) mod list;
 pub(crate) mod progress;

@@ -181,6 +181,8 @@ fn save_and_restore(count: usize, size: usize) -> (usize, Duration, Duration) {
     });
     let (_, restored) =
         timed(|| server.admin_ok(&["restore", alice, "--at", "0s", "--to", "copy@example.org"]));
+    let hash = format!("{{PLAIN}}{}", crate::server::PASSWORD);
+    server.admin_ok(&["account", "passwd", "copy@example.org", "--hash", &hash]);
     let mut copy = Imap::login_as(server.access(), "copy@example.org");
     copy.ok("SELECT INBOX");
     assert_eq!(copy.ok("SEARCH SEEN").found().len(), count);

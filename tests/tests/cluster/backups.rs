@@ -34,6 +34,13 @@ fn json(server: &Server, arguments: &[&str]) -> Value {
     serde_json::from_str(&server.admin_ok(&[arguments, &["--output", "json"]].concat())).expect("JSON")
 }
 
+/// Gives the restored copy a password, and logs in to it.
+fn open_copy(server: &Server) -> Imap {
+    let hash = format!("{{PLAIN}}{PASSWORD}");
+    server.admin_ok(&["account", "passwd", "copy@example.org", "--hash", &hash]);
+    Imap::login_as(server.access(), "copy@example.org")
+}
+
 /// Runs a restore, and returns the numbers of restored and already present messages.
 fn restore(server: &Server, arguments: &[&str]) -> (u64, u64) {
     let accounts = json(server, &[&["restore"], arguments].concat());
@@ -165,7 +172,7 @@ fn message_mailbox_and_account_are_restored_to_point_in_time() {
         restore(&server, &[ALICE, "--at", &then, "--to", "copy@example.org"]),
         (9, 0)
     );
-    let mut copy = Imap::login_as(server.access(), "copy@example.org");
+    let mut copy = open_copy(&server);
     assert!(copy.dump("INBOX") == inbox && copy.dump("Work") == work);
     assert_eq!(restore(&server, &["--all"]), (0, 0), "no account is missing");
     server.admin_ok(&["backup", "verify"]);
@@ -259,10 +266,7 @@ fn damage_is_reported_and_rest_is_restored() {
     }
     let restored = server.administer(&["restore", ALICE, "--to", "copy@example.org"], "");
     assert!(restored.errors.contains("only partially restored"), "{restored}");
-    assert_eq!(
-        Imap::login_as(server.access(), "copy@example.org").count("INBOX"),
-        1
-    );
+    assert_eq!(open_copy(&server).count("INBOX"), 1);
 }
 
 /// Gives Alice a script, an alias, an ACL, metadata, a virtual mailbox and a subscription.

@@ -162,7 +162,9 @@ fn server_without_a_snapshot_drops_its_old_data_key() {
     append_to_inbox(&mut Imap::login(server.access()), 3);
     server.admin_ok(&["encryption", "rotate"]);
     wait::until("the rotation", || {
-        server.has_logged(&["all files are encrypted", "key=2"]).then_some(())
+        server
+            .has_logged(&["all files are encrypted", "key=2"])
+            .then_some(())
     });
     server.stop();
     assert_eq!(files(&server.data().join("snapshots")), Vec::<PathBuf>::new());

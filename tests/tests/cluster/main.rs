@@ -13,6 +13,7 @@ mod disaster;
 mod doctor;
 mod domains;
 mod encryption;
+mod exports;
 mod imports;
 mod leaders;
 mod manual_bootstrap;

@@ -104,7 +104,7 @@ fn flag(client: &mut Imap, over: &AtomicBool) {
 }
 
 /// Stops the background load on drop, even if the test fails.
-struct StopOnDrop<'a>(&'a AtomicBool);
+pub(super) struct StopOnDrop<'a>(pub(super) &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {

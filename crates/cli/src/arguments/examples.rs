@@ -57,5 +57,6 @@ Examples:
 pub const EXPORT: &str = "\
 Examples:
   facteur export anna@example.org --to maildir:/backup/anna
+  facteur export anna@example.org --to maildir:/srv/orders/17 --complete
   facteur export --all --to mbox:/backup/%u
   facteur export anna@example.org --to imaps://old.example.org --only-new";

@@ -66,6 +66,10 @@ pub struct ExportArguments {
     /// Also remove the exported messages of mailboxes that were renamed, emptied or deleted since
     #[arg(long, conflicts_with = "only_new")]
     pub follow_source: bool,
+    /// Write all that the cluster has of one account, with deleted and queued mail, settings, history and checksums. Needs
+    /// maildir: and an empty directory. ACCOUNT may be an ID
+    #[arg(long, conflicts_with_all = ["all", "accounts", "exclude", "skip", "only_new", "follow_source", "into", "dry_run"])]
+    pub complete: bool,
     /// Export all accounts
     #[arg(long, conflicts_with = "user")]
     pub all: bool,

@@ -1,6 +1,7 @@
 //! `facteur import` and `facteur export`: migrates accounts, several at a time.
 
 mod accounts;
+mod complete;
 pub(super) mod show;
 
 use std::path::{Path, PathBuf};
@@ -138,6 +139,9 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
 /// # Errors
 /// See [`import()`].
 pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Result<ExitCode, Failure> {
+    if arguments.complete {
+        return complete::export(settings, arguments);
+    }
     if arguments.all && matches!(arguments.to, MailLocation::Imap(_)) && arguments.access.master.is_none() {
         return Err(Failure::new(
             Exit::Usage,

@@ -2261,6 +2261,84 @@ pub struct ExportedMessage {
     #[prost(bool, tag = "3")]
     pub imported: bool,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportItem {
+    #[prost(oneof = "export_item::Item", tags = "1, 2, 3, 4, 5, 6, 7")]
+    pub item: ::core::option::Option<export_item::Item>,
+}
+/// Nested message and enum types in `ExportItem`.
+pub mod export_item {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Item {
+        #[prost(message, tag = "1")]
+        Mailbox(super::ExportedMailbox),
+        #[prost(message, tag = "2")]
+        Deleted(super::ExportedDeletions),
+        #[prost(message, tag = "3")]
+        Queued(super::ExportedQueueEntry),
+        #[prost(message, tag = "4")]
+        Script(super::ImportedScript),
+        #[prost(string, tag = "5")]
+        ActiveScript(::prost::alloc::string::String),
+        /// Never one that is private to another user.
+        #[prost(message, tag = "6")]
+        Annotation(super::ImportedAnnotation),
+        #[prost(message, tag = "7")]
+        Grant(super::ImportedGrant),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportedMailbox {
+    #[prost(message, optional, tag = "1")]
+    pub mailbox: ::core::option::Option<Mailbox>,
+    /// Empty for a virtual mailbox.
+    #[prost(message, repeated, tag = "2")]
+    pub uids: ::prost::alloc::vec::Vec<UidRange>,
+}
+/// Deleted messages from one mailbox. ExportMessages reads them from mailbox 4294967295, and their `saved` is the time
+/// of the deletion.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportedDeletions {
+    /// Absent: no longer known.
+    #[prost(string, optional, tag = "1")]
+    pub mailbox: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "2")]
+    pub uids: ::prost::alloc::vec::Vec<UidRange>,
+}
+/// A message that the account has yet to pass on. Times are in milliseconds since the epoch.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportedQueueEntry {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Empty: the null sender.
+    #[prost(string, tag = "2")]
+    pub sender: ::prost::alloc::string::String,
+    /// The pending recipients, or the mailbox of another account into which a script has filed it.
+    #[prost(string, repeated, tag = "3")]
+    pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "4")]
+    pub created: u64,
+    /// The time for which its sender has scheduled it.
+    #[prost(uint64, optional, tag = "5")]
+    pub scheduled: ::core::option::Option<u64>,
+    /// In bytes.
+    #[prost(uint32, tag = "6")]
+    pub size: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportQueuedRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(uint32, tag = "3")]
+    pub octets_from: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportQueuedResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub octets: ::prost::bytes::Bytes,
+}
 /// The API behind `facteur export`, which `facteur import` also uses to verify imported mail. Stable: third-party tools
 /// may use it.
 pub mod export {
@@ -2271,4 +2349,14 @@ pub mod export {
         super::ExportMessagesRequest,
         super::ExportMessagesResponse,
     > = Method::new("/facteur.admin.v1.Export/ExportMessages");
+    /// Lists everything that the account holds at one moment, without the content of messages.
+    pub const EXPORT_ITEMS: Method<
+        super::Selector,
+        crate::call::Streamed<super::ExportItem>,
+    > = Method::new("/facteur.admin.v1.Export/ExportItems");
+    /// Returns a part of a queued message. To continue, request the offset after it.
+    pub const EXPORT_QUEUED: Method<
+        super::ExportQueuedRequest,
+        super::ExportQueuedResponse,
+    > = Method::new("/facteur.admin.v1.Export/ExportQueued");
 }

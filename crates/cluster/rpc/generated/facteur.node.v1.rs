@@ -1039,6 +1039,15 @@ pub struct DomainSurveyResponse {
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub encoded_survey: ::core::option::Option<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportQueuedRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(uint32, tag = "3")]
+    pub offset: u32,
+}
 /// Administration of the groups that one storage node leads. Called by the admin service and by other nodes.
 pub mod node_admin {
     use crate::call::Method;
@@ -1138,6 +1147,16 @@ pub mod node_admin {
     pub const EXPORT_MESSAGES: Method<super::EncodedRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/ExportMessages",
     );
+    /// Each response carries an encoded facteur.admin.v1.ExportItem.
+    pub const EXPORT_ITEMS: Method<
+        super::AccountRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/ExportItems");
+    /// The response carries a part of the message.
+    pub const EXPORT_QUEUED: Method<
+        super::ExportQueuedRequest,
+        super::EncodedResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/ExportQueued");
     /// Carries an encoded facteur.admin.v1.ImportStatusRequest and its response.
     pub const IMPORT_STATUS: Method<super::EncodedRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/ImportStatus",

@@ -68,7 +68,7 @@ pub fn serve_exports(services: &mut Services, export: PerActor<dyn Export>) {
 #[derive(Clone)]
 pub struct AdminClient {
     calls: Channel,
-    /// For imports and exports.
+    /// For imports.
     messages: Channel,
     import_status: DefaultIfUnimplemented,
     backups: OnceStarted,

@@ -30,7 +30,7 @@ pub use delivery::{
     DeliveryUpload, MessageKey, MtaDirectory, Overlap, Recipient, RecipientRefusal,
 };
 pub use emails::Emails;
-pub use export::{Export, ExportQuery, ExportedMessage};
+pub use export::{Export, ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry};
 pub use external_credential::{AccessTokenFault, ClientCertificate};
 pub use forwarding::ForwardingAdministration;
 pub use import::{AccountExtras, Import, ImportedAnnotation, ImportedGrant, MessageWithContent, in_batches};

@@ -196,6 +196,8 @@ mailstore::export_calls!(guarded {
     by export;
 
     export_messages(account, query) = logged(Site, Account(account)).with(format!("mailbox {}", query.mailbox.0));
+    export_items(account) = logged(Site, Account(account));
+    export_queued(account, number, offset) = logged(Site, Account(account)).with(number.0);
 });
 
 mailstore::backup_calls!(guarded {

@@ -34,7 +34,7 @@ use std::sync::Arc;
 
 use account_store::tables;
 use backup::{AccountState, Damage, GroupState, Repository};
-use mailstore::account::{Account, NewAccount, Restoration};
+use mailstore::account::{Account, Credentials, NewAccount, Restoration};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command};
 use mailstore::mailbox::Mailbox;
@@ -166,7 +166,12 @@ impl Restorer {
                 target.note(SECURED_NOTE);
             }
         }
-        let account = tables::account(&state.rows)?;
+        let mut account = tables::account(&state.rows)?;
+        target.withholds_passwords =
+            to.is_some() && self.copies_served_account(id, address, existing.as_ref()).await?;
+        if target.withholds_passwords && account.credentials != Credentials::NO_LOGIN {
+            account.credentials = Credentials::default();
+        }
         // An account in use gets new UIDs, and no client has seen the UIDs of a copy under another address.
         let is_known = *address == account.address && !is_in_use;
 
@@ -480,6 +485,16 @@ impl Restorer {
             self.add_extras(target, saved).await?;
         }
         self.end_earlier_logins(target, saved).await?;
+        if let Some(address) = target
+            .step
+            .address
+            .as_ref()
+            .filter(|_| target.withholds_passwords)
+        {
+            target.note(&format!(
+                "the saved account still exists, so the copy has no password or app password; set one with `facteur account passwd {address}`"
+            ));
+        }
         if let Some(existing) = existing.filter(|existing| existing.id != saved.id)
             && self.keeps_id(saved, &existing.address)
         {

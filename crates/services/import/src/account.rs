@@ -1,6 +1,7 @@
 //! A local account as the target of an import or the source of an export.
 
 mod compare;
+mod complete;
 mod departed;
 mod extras;
 mod matching;
@@ -22,6 +23,7 @@ use mailstore::ports::{
 };
 use mailstore::{MailboxId, StoreError, Uid, UidSet};
 
+pub use complete::{CompleteExport, CompleteReport};
 pub use source::AccountSource;
 pub use target::AccountTarget;
 

@@ -62,6 +62,9 @@ pub enum ImportError {
     /// The account to export lacks mail that a restore has yet to add.
     #[error("the restore of this account is not complete; repeat `facteur restore` first")]
     NotRestored,
+    /// A complete export cannot begin.
+    #[error("cannot list the account's mailboxes, deleted mail and queue")]
+    NotListed(#[source] StoreError),
     /// A file was modified while it was being read.
     #[error("{path} changed while it was being read", path = .path.display())]
     Changed {
@@ -221,7 +224,7 @@ impl ImportError {
             Self::File { .. } | Self::Tls { .. } | Self::Malformed(_) | Self::Differs { .. } => {
                 ErrorKind::Internal
             }
-            Self::Store(error) => match error.kind() {
+            Self::Store(error) | Self::NotListed(error) => match error.kind() {
                 mailstore::ErrorKind::Client => ErrorKind::Client,
                 mailstore::ErrorKind::Transient => ErrorKind::Transient,
                 mailstore::ErrorKind::Internal => ErrorKind::Internal,

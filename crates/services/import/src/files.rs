@@ -1,6 +1,7 @@
 //! What Maildir and mbox have in common: walking a source tree, and owning an export directory.
 
 mod adopt;
+pub(crate) mod checksums;
 mod extras;
 pub(crate) mod inventory;
 mod layout;
@@ -21,6 +22,7 @@ use tokio::task::spawn_blocking;
 pub use layout::Layout;
 pub use path::file_name;
 pub use target::FileTarget;
+pub(crate) use target::{is_empty, refuse};
 pub use write::make_private;
 
 use crate::error::ImportError;

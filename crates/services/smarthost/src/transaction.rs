@@ -79,7 +79,9 @@ impl SmtpConnection {
     ) -> Result<Vec<RecipientResult>, SmarthostError> {
         let reply = self.session.request_with_timeout(DATA_TIMEOUT, "DATA").await?;
         let for_all = |reply: &Reply| -> Vec<RecipientResult> {
-            let answers = taken.iter().map(|taken| RecipientResult::of(reply, RefusalStage::Data, taken));
+            let answers = taken
+                .iter()
+                .map(|taken| RecipientResult::of(reply, RefusalStage::Data, taken));
             answers.collect()
         };
         if reply.is_positive() {

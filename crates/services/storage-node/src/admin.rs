@@ -16,13 +16,13 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
 use mailstore::members::MembersCommand;
-use mailstore::outgoing::OutgoingCommand;
+use mailstore::outgoing::{OutgoingCommand, OutgoingNumber};
 use mailstore::ports::NodeSupport;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
-    BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange, SecretOwner, SessionInfo,
-    TextIndexStatus,
+    BoxStream, ExportItem, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange, SecretOwner,
+    SessionInfo, TextIndexStatus,
 };
 use mailstore::query::{AccountInfo, MailboxTree};
 use mailstore::reply::Restored;
@@ -34,6 +34,7 @@ use mailstore_engine::read;
 use offload::Offloader;
 use replicas::is_not_here;
 
+use crate::export;
 use crate::node::Node;
 
 /// Number of accounts read per page.
@@ -82,6 +83,19 @@ impl NodeAdmin for Node {
         query: ExportQuery,
     ) -> Result<Vec<ExportedMessage>, StoreError> {
         self.export(account, query).await
+    }
+
+    async fn exported_items(&self, account: AccountId) -> Result<Vec<ExportItem>, StoreError> {
+        self.store.read_messages(account, u64::MAX, export::items).await
+    }
+
+    async fn exported_queued(
+        &self,
+        account: AccountId,
+        number: OutgoingNumber,
+        offset: u32,
+    ) -> Result<Bytes, StoreError> {
+        self.export_queued(account, number, offset).await
     }
 
     async fn derive_credentials(

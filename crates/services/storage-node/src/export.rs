@@ -1,12 +1,16 @@
 //! Mail export and import status for administrators.
 
-use account_store::tables;
+use account_store::{read_extras, tables};
 use bytes::Bytes;
 use mailstore::import::tracked::ImportStatus;
+use mailstore::message::{DeliveryContent, StoredBlob};
+use mailstore::outgoing::{Outgoing, OutgoingNumber};
 use mailstore::ports::export::{EXPORT_BYTES_MAX, EXPORT_MESSAGES_MAX};
-use mailstore::ports::{ExportQuery, ExportedMessage, MessageWithContent};
+use mailstore::ports::{ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry, MessageWithContent};
 use mailstore::query::MailboxRef;
-use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError};
+use mailstore::time::Timestamp;
+use mailstore::transfer::Transfer;
+use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use topology::FeatureLevel;
@@ -59,10 +63,9 @@ impl Node {
             if remaining == 0 {
                 break;
             }
-            let length = u32::try_from(remaining).unwrap_or(u32::MAX);
             exported.message.content = match self
                 .store
-                .read_bytes((group, account), blob, offset, length)
+                .read_bytes((group, account), blob, offset, length(remaining))
                 .await
             {
                 Err(StoreError::ContentUnavailable) => Bytes::new(),
@@ -74,6 +77,131 @@ impl Node {
         }
         Ok(messages)
     }
+
+    /// Returns a part of a queued message; see [`Export`](mailstore::ports::Export).
+    ///
+    /// # Errors
+    /// As documented for that port.
+    pub(crate) async fn export_queued(
+        &self,
+        account: AccountId,
+        number: OutgoingNumber,
+        offset: u32,
+    ) -> Result<Bytes, StoreError> {
+        let found = self.store.read_messages(account, u64::MAX, move |rows| {
+            let previous = number.0.checked_sub(1).map(OutgoingNumber);
+            Ok(queue(rows, previous, 1)?.find(|queued| queued.entry.number == number))
+        });
+        let Queued { inline, stored, .. } = found.await?.ok_or(Rejection::NoSuchMessage)?;
+        let Some(offset) = offset.checked_sub(length(inline.len())) else {
+            return Ok(inline.slice(offset as usize..));
+        };
+        let Some(stored) = stored.filter(|stored| offset < stored.size) else {
+            return Ok(Bytes::new());
+        };
+        let owner = (self.store.group_of(account), account);
+        self.store
+            .read_bytes(owner, stored.blob, offset, length(EXPORT_BYTES_MAX))
+            .await
+    }
+}
+
+/// Lists everything that an account holds. Queued and deleted mail come first, because they may soon be gone.
+pub(crate) fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> {
+    let extras = read_extras(rows, tables::account(rows)?.id)?;
+    let mut items = Vec::new();
+    items.extend(queue(rows, None, usize::MAX)?.map(|queued| ExportItem::Queued(queued.entry)));
+    let deleted = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX))?;
+    let mut of_unknown_origin = deleted.messages;
+    for (mailbox, uids) in deleted.source_mailboxes {
+        of_unknown_origin = of_unknown_origin.difference(&uids);
+        items.push(ExportItem::Deleted(Some(mailbox), uids));
+    }
+    if !of_unknown_origin.is_empty() {
+        items.push(ExportItem::Deleted(None, of_unknown_origin));
+    }
+    for entry in read::mailbox_tree(rows)?.entries {
+        let mut uids = UidSet::new();
+        if let Some(mailbox) = entry.mailbox.as_ref().filter(|mailbox| !mailbox.is_virtual) {
+            let states = tables::changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?.changed;
+            uids.extend(states.iter().map(|state| state.uid));
+        }
+        items.push(ExportItem::Mailbox(entry, uids));
+    }
+    let scripts = extras.scripts.into_iter();
+    items.extend(scripts.map(|(name, content)| ExportItem::Script(name, content)));
+    items.extend(extras.active_script.map(ExportItem::ActiveScript));
+    items.extend(extras.annotations.into_iter().map(ExportItem::Annotation));
+    items.extend(extras.rights.into_iter().map(ExportItem::Grant));
+    Ok(items)
+}
+
+/// A queued message. Its content is `inline`, followed by `stored`.
+struct Queued {
+    entry: ExportedQueueEntry,
+    inline: Bytes,
+    stored: Option<StoredBlob>,
+}
+
+impl Queued {
+    fn outgoing(outgoing: Outgoing) -> Self {
+        let mail = outgoing.mail;
+        let scheduled = mail.hold_until();
+        let (inline, stored): (Bytes, _) = match mail.content {
+            DeliveryContent::Inline(content) => ([mail.head, content].concat().into(), None),
+            DeliveryContent::Stored(stored) => (mail.head, Some(stored)),
+        };
+        let entry = ExportedQueueEntry {
+            number: outgoing.number,
+            sender: mail.sender,
+            recipients: mail.recipients.into_iter().map(|to| to.address).collect(),
+            created: outgoing.created,
+            scheduled,
+            size: length(inline.len()).saturating_add(stored.map_or(0, |stored| stored.size)),
+        };
+        Self {
+            entry,
+            inline,
+            stored,
+        }
+    }
+
+    /// Returns the message that a script has filed into another account. Those of other transfers are still in their mailboxes.
+    fn filed(transfer: Transfer) -> Option<Self> {
+        transfer.fallback?;
+        let message = transfer.payload.messages.first()?;
+        let entry = ExportedQueueEntry {
+            number: OutgoingNumber(transfer.number.0),
+            sender: String::new(),
+            recipients: vec![format!("{} of account {}", transfer.payload.mailbox, transfer.to)],
+            created: Timestamp(transfer.number.0),
+            scheduled: None,
+            size: message.size,
+        };
+        Some(Self {
+            entry,
+            inline: Bytes::new(),
+            stored: Some(StoredBlob {
+                blob: message.blob,
+                size: message.size,
+            }),
+        })
+    }
+}
+
+/// Returns `count` entries of the outgoing queue after a number, and all messages that scripts have filed into other accounts.
+fn queue(
+    rows: &dyn ReadRows,
+    after: Option<OutgoingNumber>,
+    count: usize,
+) -> Result<impl Iterator<Item = Queued> + use<>, StoreError> {
+    let outgoing = read::outgoing_after(rows, after, count)?.into_iter();
+    let filed = read::transfers(rows)?.into_iter().filter_map(Queued::filed);
+    Ok(outgoing.map(Queued::outgoing).chain(filed))
+}
+
+fn length(bytes: usize) -> u32 {
+    u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
 /// Returns the messages without content, each with its blob id.
@@ -106,5 +234,7 @@ fn find(rows: &dyn ReadRows, query: &ExportQuery) -> Result<Vec<(BlobId, Exporte
         };
         found.push((record.blob, exported));
     })?;
+    // Expunged messages come last, where a full response would cut them off, although the caller continues above them.
+    found.sort_by_key(|(_, exported)| exported.message.uid);
     Ok(found)
 }

@@ -140,7 +140,9 @@ impl Encryption {
                 || self.tables_key.get() == Some(&key)
         };
         match self.keys.remove_unused(is_used, &used.masters) {
-            Ok(0) => tracing::info!("keeping the old data keys until the next start: files or tables still use them"),
+            Ok(0) => tracing::info!(
+                "keeping the old data keys until the next start: files or tables still use them"
+            ),
             Ok(count) => tracing::info!(count, "dropped unused data keys"),
             Err(error) => tracing::warn!(
                 error = with_causes(&error),
@@ -435,7 +437,11 @@ mod tests {
         let node = TestNode::new();
         let key = MasterKeys::generate_line();
         let settings = node.settings(&[&key]);
-        let open = || node.open(&settings, Opener::Server).expect("opened").expect("encrypted");
+        let open = || {
+            node.open(&settings, Opener::Server)
+                .expect("opened")
+                .expect("encrypted")
+        };
         let masters = MasterKeys::parse(&key).expect("a key");
         open().keys.add(&masters).expect("added");
         for part in [inventory::LOG, inventory::BODIES] {

@@ -13,7 +13,7 @@ use mailstore::name::MailboxName;
 use mailstore::ports::backup::{
     BackupFault, Backups, RestoreDestination, RestoreRequest, RestoreSelection, VerifyStep,
 };
-use mailstore::ports::{AccountSelector, Mail};
+use mailstore::ports::{AccountSelector, Administration, Mail, SecretChange};
 use mailstore::query::MailboxRef;
 use mailstore::{BlobId, ModSeq, StoreError, Uid, UidSet};
 use storage_node::{BackupOptions, BackupService};
@@ -145,6 +145,11 @@ impl Restores {
         }
         for (original, copy) in copies {
             let expected = dump(world, &original).await?;
+            let selector = AccountSelector::Address(copy.clone());
+            world
+                .router()
+                .account_set_secret(&selector, SecretChange::password(PASSWORD))
+                .await?;
             let found = dump(world, &copy).await?;
             if found != expected {
                 let text = format!("{copy} was restored with {found:?}, but its original has {expected:?}");

@@ -235,7 +235,7 @@ fn account_saved_while_restoring_is_reported_as_incomplete() {
         );
     }
     server.admin_ok(&copy);
-    Imap::login_as(server.access(), "copy@example.org").ok("EXAMINE Saved");
+    super::open_copy(&server).ok("EXAMINE Saved");
 }
 
 fn timestamp(millis: u128) -> String {

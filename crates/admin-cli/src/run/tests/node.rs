@@ -17,7 +17,9 @@ use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptName};
 use replicas::Environment;
 use simulation::{Session, World, WorldOptions};
-use smarthost::{Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError};
+use smarthost::{
+    Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError,
+};
 use storage_node::{DeliveryFilter, SieveFilter, SiteScripts};
 
 pub(super) const DEMO: &str = "demo@example.org";

@@ -35,7 +35,9 @@ impl Replicas {
     #[must_use]
     pub fn has_complete_logs(&self) -> bool {
         let groups = &self.inner.groups;
-        self.placement().here().all(|(_, replica)| groups.has_complete_log(replica))
+        self.placement()
+            .here()
+            .all(|(_, replica)| groups.has_complete_log(replica))
     }
 
     /// Returns whether this node is a voter of group 0, and is not in contact with its leader.

@@ -10,11 +10,12 @@ use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::members::MemberEntry;
+use mailstore::outgoing::OutgoingNumber;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
-    AccountSelector, AclEntry, BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange,
-    SecretOwner, SessionInfo, TextIndexStatus,
+    AccountSelector, AclEntry, BoxStream, ExportItem, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus,
+    SecretChange, SecretOwner, SessionInfo, TextIndexStatus,
 };
 use mailstore::query::{AccountInfo, MailboxTree};
 use mailstore::reply::Restored;
@@ -25,7 +26,7 @@ use prost::Message;
 
 use super::NodeClient;
 use super::chunks::Chunks;
-use crate::call::{CallError, Context, Items, Service, calls};
+use crate::call::{CallError, Collected, Context, Items, Service, calls};
 use crate::generated::{admin, node as proto};
 use crate::status::decoded;
 use crate::transport::{Access, Services};
@@ -38,6 +39,10 @@ calls! {
         = node_admin::IMPORT_STATUS((account, mailbox)) for AuditedAdmin via import_status;
     fn exported_messages(account: AccountId, query: ExportQuery) -> Vec<ExportedMessage>
         = node_admin::EXPORT_MESSAGES((account, query)) for AuditedAdmin via imports;
+    fn exported_items(account: AccountId) -> Vec<ExportItem> as Collected
+        = node_admin::EXPORT_ITEMS(AccountRequest { account }) for AuditedAdmin via slow;
+    fn exported_queued(account: AccountId, number: OutgoingNumber, offset: u32) -> Bytes
+        = node_admin::EXPORT_QUEUED(ExportQueuedRequest { account, number, offset }) for AuditedAdmin via imports;
     fn derive_credentials(owner: SecretOwner, secret: SecretChange) -> Credentials
         = node_admin::DERIVE_CREDENTIALS((owner, secret)) for AuditedAdmin via requests;
     fn account(account: AccountId) -> AccountInfo
@@ -214,6 +219,7 @@ admin_messages! {
     AclEntry => AclEntry;
     DeletedMail => DeletedMail;
     DeletedQuery => DeletedQuery;
+    ExportItem => ExportItem;
     ImportStatus => ImportStatusResponse;
     MemberEntry => MemberEntry;
     Vec<ExportedMessage> => ExportMessagesResponse;

@@ -1,10 +1,17 @@
 //! The export port: administrators read mail to verify an import or to move it elsewhere.
 
+pub use bytes::Bytes;
+
 pub use super::AccountSelector;
-use super::MessageWithContent;
 use super::declare::port;
+use super::{ImportedAnnotation, ImportedGrant, MessageWithContent};
 pub use crate::error::StoreError;
 use crate::ids::MailboxId;
+use crate::name::MailboxName;
+pub use crate::outgoing::OutgoingNumber;
+use crate::query::TreeEntry;
+use crate::script::ScriptName;
+use crate::time::Timestamp;
 use crate::uid_set::UidSet;
 
 /// Maximum content in one response, in bytes, excluding metadata.
@@ -35,6 +42,42 @@ pub struct ExportedMessage {
     pub is_imported: bool,
 }
 
+/// Something that an account holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ExportItem {
+    /// A name in the mailbox tree, and the messages that are stored there. A virtual mailbox has none.
+    Mailbox(TreeEntry, UidSet),
+    /// The mailbox that messages were deleted from, if it is still known, and their UIDs in [`MailboxId::DELETED`].
+    Deleted(Option<MailboxName>, UidSet),
+    /// A queued message.
+    Queued(ExportedQueueEntry),
+    /// A Sieve script.
+    Script(ScriptName, Bytes),
+    /// The name of the active script.
+    ActiveScript(ScriptName),
+    /// An annotation that the owner sees.
+    Annotation(ImportedAnnotation),
+    /// An ACL entry.
+    Grant(ImportedGrant),
+}
+
+/// A message that an account has yet to pass on.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ExportedQueueEntry {
+    /// Its number in the account.
+    pub number: OutgoingNumber,
+    /// `MAIL FROM` without brackets; empty for the null sender.
+    pub sender: String,
+    /// The remaining recipients, or the mailbox of another account into which a script has filed it.
+    pub recipients: Vec<String>,
+    /// When it was queued.
+    pub created: Timestamp,
+    /// The time for which its sender has scheduled it.
+    pub scheduled: Option<Timestamp>,
+    /// The size, in bytes.
+    pub size: u32,
+}
+
 port! {
     pub macro export_calls in export;
 
@@ -47,5 +90,17 @@ port! {
         /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or a storage error.
         async fn export_messages(&self, account: &AccountSelector, query: ExportQuery)
             -> Result<Vec<ExportedMessage>, StoreError>;
+
+        /// Lists everything that an account holds at one moment, so that no move can hide a message from it.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or a storage error.
+        async fn export_items(&self, account: &AccountSelector) -> Result<Vec<ExportItem>, StoreError>;
+
+        /// Returns a part of a queued message, starting at an offset. It is empty only at the end of the message.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchMessage`](crate::Rejection::NoSuchMessage) once it has left the queue, or a storage error.
+        async fn export_queued(&self, account: &AccountSelector, number: OutgoingNumber, offset: u32) -> Result<Bytes, StoreError>;
     }
 }

@@ -10,9 +10,9 @@ pub use super::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use super::declare::port;
 pub use super::offload::{BucketAccess, OffloadProgress, OffloadTask};
 pub use super::{
-    BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportQuery,
-    ExportedMessage, LoginRequest, Mail, NodeScriptAdmin, NodeStatus, NodeTenants, SaslExchange, Scripts,
-    SecretChange, SessionInfo, SessionNotice, TextIndexStatus,
+    BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportItem,
+    ExportQuery, ExportedMessage, LoginRequest, Mail, NodeScriptAdmin, NodeStatus, NodeTenants, SaslExchange,
+    Scripts, SecretChange, SessionInfo, SessionNotice, TextIndexStatus,
 };
 pub use crate::account::Credentials;
 pub use crate::address::{Address, AddressRecord};
@@ -22,6 +22,7 @@ pub use crate::error::{Outage, StoreError};
 pub use crate::ids::{AccountId, BlobId, GroupId, MailboxId, RequestId, SessionId};
 pub use crate::import::ImportCommand;
 pub use crate::import::tracked::ImportStatus;
+pub use crate::outgoing::OutgoingNumber;
 pub use crate::query::{AccountInfo, MailboxTree};
 pub use crate::reply::{Reply, Restored};
 pub use crate::transfer::{TransferNumber, TransferState};
@@ -222,6 +223,18 @@ port! {
             account: AccountId,
             query: ExportQuery,
         ) -> Result<Vec<ExportedMessage>, StoreError>;
+
+        /// See [`Export::export_items`](super::Export::export_items).
+        ///
+        /// # Errors
+        /// As documented there.
+        async fn exported_items(&self, account: AccountId) -> Result<Vec<ExportItem>, StoreError>;
+
+        /// See [`Export::export_queued`](super::Export::export_queued).
+        ///
+        /// # Errors
+        /// As documented there.
+        async fn exported_queued(&self, account: AccountId, number: OutgoingNumber, offset: u32) -> Result<Bytes, StoreError>;
 
         /// Derives credentials from a password, using the node's hash parameters.
         ///

@@ -60,7 +60,7 @@ macro_rules! samples {
 }
 
 samples! {
-    default: bool, QuotaChange, RulesChange, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
+    default: bool, u32, QuotaChange, RulesChange, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
         AccountExtras, Option<Duration>, Option<SessionId>, Option<GroupId>, Option<&str>, Option<ScriptName>,
         Option<MailboxId>, Option<ClusterId>, Option<u32>, Option<u64>, Option<Address>, Option<Vacation>,
         Option<bool>, Targets, TargetChange, HistoryQuery, Option<SecretChange>, String;

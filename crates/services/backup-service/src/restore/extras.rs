@@ -64,7 +64,7 @@ impl Restorer {
         };
         for (what, part) in parts_of(rows, target.id, is_copy, &Counterparts::new())? {
             let is_present = matches!(&part, Part::Commands(commands) if commands.iter().all(is_restored));
-            if !is_present && !matches!(part, Part::Initial(_)) {
+            if !is_present && !matches!(part, Part::Initial(_)) && !target.withholds(&what) {
                 self.add_part(target, &what.to_string(), part).await?;
             }
         }
@@ -135,7 +135,7 @@ impl Restorer {
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
             let current = here.get(&what);
             let restored = base.as_mut().map(|base| base.remove(&what));
-            if current == Some(&part) {
+            if current == Some(&part) || target.withholds(&what) {
                 continue;
             }
             if is_secured && what.outlives_password(&part) {

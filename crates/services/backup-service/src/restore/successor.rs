@@ -38,6 +38,22 @@ impl Restorer {
         !self.is_own && self.request.mailbox.is_none() && *address == saved.account.address
     }
 
+    /// Returns whether a restore to this address creates or completes a copy of an account that is still served. `existing` has the address.
+    pub(super) async fn copies_served_account(
+        &self,
+        saved: AccountId,
+        address: &Address,
+        existing: Option<&Account>,
+    ) -> Result<bool, StoreError> {
+        let is_unfinished =
+            |restoration: Restoration| !restoration.is_complete || restoration.partial_at.is_some();
+        if existing.is_some_and(|existing| !existing.restoration.is_some_and(is_unfinished)) {
+            return Ok(false);
+        }
+        let original = self.service.existing_account(saved).await?.filter(is_served);
+        Ok(original.is_some_and(|original| original.address != *address))
+    }
+
     /// Lists all accounts, because only an address or an ID leads to one, and a successor may have neither of the saved one.
     /// Only those that `is_wanted` selects by their current and their saved ID are returned.
     pub(super) async fn successors(

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use super::counterparts::Counterparts;
 use super::messages::Messages;
 use super::present::Present;
+use super::setting::Setting;
 use crate::service::{ProgressSender, send_progress};
 use crate::show::SAVED_WHILE_RESTORING;
 
@@ -37,6 +38,8 @@ pub(super) struct Target {
     pub(super) namesakes: BTreeSet<MailboxId>,
     /// Whether its last securing is a catch-up's repetition of the saved one.
     pub(super) is_secured_again: bool,
+    /// Whether it is a copy of an account that is still served, whose user must not be able to open it.
+    pub(super) withholds_passwords: bool,
     /// The current address of each grantee that has an account here, by its address in the saved ACLs.
     pub(super) grantees: BTreeMap<Address, Address>,
     /// If a finished restore is repeated: the messages that are still where it put them, by saved mailbox.
@@ -71,6 +74,7 @@ impl Target {
             counterparts: Counterparts::new(),
             namesakes: BTreeSet::new(),
             is_secured_again: false,
+            withholds_passwords: false,
             grantees: BTreeMap::new(),
             unmoved: BTreeMap::new(),
             elsewhere: None,
@@ -92,6 +96,15 @@ impl Target {
 
     pub(super) fn selector(&self) -> AccountSelector {
         AccountSelector::Id(self.id)
+    }
+
+    /// Returns whether a setting is left out because it is a password.
+    pub(super) fn withholds(&self, setting: &Setting) -> bool {
+        self.withholds_passwords
+            && matches!(
+                setting,
+                Setting::Password | Setting::TemporaryPassword | Setting::AppPassword(_)
+            )
     }
 
     /// Lists something that was not restored. This makes the exit code non-zero.

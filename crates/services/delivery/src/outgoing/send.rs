@@ -160,7 +160,9 @@ impl Outbox {
             }
         };
         let now = self.store.steady_now();
-        self.stall.lock().record_attempt(queue.account, attempt.outgoing.number, &results, now);
+        self.stall
+            .lock()
+            .record_attempt(queue.account, attempt.outgoing.number, &results, now);
         self.finish_attempt(router, queue, &attempt, results).await;
         Ok(())
     }

@@ -12,6 +12,8 @@ use crate::source::{AccountInventory, Batches, FoundMailbox, Listing, Reader, So
 
 /// The reason reported for skipped annotations.
 const NO_FORMAT: &str = "an export does not include annotations";
+/// The annotations in which this server keeps a user's settings. No other server would use them.
+const OWN_ENTRIES: &str = "/private/vendor/facteur/";
 
 /// A local account being exported.
 pub struct AccountSource {
@@ -37,8 +39,14 @@ impl AccountSource {
                 .push(Finding::notice("rights and annotations", reason));
         }
         inventory.extras.rights.extend(status.rights);
-        let subjects = status.annotations.iter().map(|entry| extras::entry(name, entry));
-        let findings = subjects.map(|subject| Finding::skipped(subject, NO_FORMAT).about(Part::Annotations));
+        let findings = status.annotations.iter().map(|entry| {
+            let kind = if entry.as_str().starts_with(OWN_ENTRIES) {
+                FindingKind::Notice
+            } else {
+                FindingKind::Skipped
+            };
+            Finding::new(kind, extras::entry(name, entry), NO_FORMAT).about(Part::Annotations)
+        });
         inventory.findings.extend(findings);
         Ok(())
     }

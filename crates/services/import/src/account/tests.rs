@@ -1,5 +1,6 @@
 //! Imports from Maildirs into a simulated storage node.
 
+mod complete;
 mod extras;
 mod messages;
 mod removals;

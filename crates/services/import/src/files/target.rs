@@ -381,14 +381,14 @@ impl Export {
     }
 }
 
-pub(super) fn refuse(path: &Path, reason: impl Into<String>) -> ImportError {
+pub(crate) fn refuse(path: &Path, reason: impl Into<String>) -> ImportError {
     ImportError::Occupied {
         path: path.to_owned(),
         reason: reason.into(),
     }
 }
 
-fn is_empty(directory: &Path) -> io::Result<bool> {
+pub(crate) fn is_empty(directory: &Path) -> io::Result<bool> {
     let is_ignored = |entry: fs::DirEntry| {
         let name = entry.file_name();
         name == "lost+found" || is_temporary(name.as_encoded_bytes())

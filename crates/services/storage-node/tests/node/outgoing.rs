@@ -16,7 +16,9 @@ use mailstore_engine::read;
 use parking_lot::Mutex;
 use replicas::{Content, Replication};
 use simulation::{RunningNode, World, WorldOptions};
-use smarthost::{Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError};
+use smarthost::{
+    Connection, Message, RecipientResult, Refusal, RefusalStage, Reply, Smarthost, SmarthostError,
+};
 
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, by_address, mailbox_id, uid, uids_in};
@@ -284,7 +286,11 @@ async fn smarthost_that_refuses_everything_stalls_mail_although_none_is_queued()
     let mut site = Site::new(1).await;
     site.smarthost.0.lock().denies_relaying = true;
     for address in ["ann@example.org", "ben@example.org", "cleo@example.org"] {
-        site.account = site.world.add_account(address, PASSWORD).await.expect("an account");
+        site.account = site
+            .world
+            .add_account(address, PASSWORD)
+            .await
+            .expect("an account");
         site.enqueue_one(short(&["eve"])).await;
     }
     let node = &site.world.first_running().node;

@@ -72,13 +72,20 @@ impl KeyRotation {
         stop: CancellationToken,
     ) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
-            let both = futures::future::try_join(self.drop_unused_keys(started, has_complete_logs), self.keep_current());
+            let both = futures::future::try_join(
+                self.drop_unused_keys(started, has_complete_logs),
+                self.keep_current(),
+            );
             // Interrupted work resumes at the next start.
             stop.run_until_cancelled(both).await.transpose().map(drop)
         })
     }
 
-    async fn drop_unused_keys(&self, started: CancellationToken, has_complete_logs: impl FnOnce() -> bool) -> Result<(), Failure> {
+    async fn drop_unused_keys(
+        &self,
+        started: CancellationToken,
+        has_complete_logs: impl FnOnce() -> bool,
+    ) -> Result<(), Failure> {
         if self.encryption.used_at_start.is_none() {
             return Ok(());
         }
@@ -329,9 +336,10 @@ mod tests {
                 pace: DiskPacer::default().pace(None),
                 health: JobHealth::default(),
             };
-            let mut running = rotation
-                .clone()
-                .run(CancellationToken::new(), || false, CancellationToken::new());
+            let mut running =
+                rotation
+                    .clone()
+                    .run(CancellationToken::new(), || false, CancellationToken::new());
             let mut state_after = async |time| {
                 assert!(tokio::time::timeout(time, &mut running).await.is_err());
                 let status = rotation.health.statuses().pop().expect("the job");

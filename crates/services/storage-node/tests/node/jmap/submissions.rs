@@ -7,7 +7,9 @@ use futures::TryStreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::outgoing::QueuedMail;
-use mailstore::ports::{Administration, ScriptAdministration, SecretChange, SupportAdministration};
+use mailstore::ports::{
+    Administration, Export, ExportItem, ScriptAdministration, SecretChange, SupportAdministration,
+};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -193,6 +195,27 @@ async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other()
         .expect("no limit");
     sleep(MINUTE).await;
     assert_eq!(site.queue().await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_mail_is_exported_with_its_time() {
+    let mut site = Site::adjusted(1, true, |_| {}).await;
+    site.user.schedule(&["ada"], 3600).await;
+    let router = site.world.router();
+    let items = router.export_items(&by_address(DEMO)).await.expect("listed");
+    let ExportItem::Queued(entry) = &items[0] else {
+        panic!("{items:?}");
+    };
+    assert_eq!(entry.scheduled, Some(site.queue().await[0].due));
+    let mut content = Vec::new();
+    while content.len() < entry.size as usize {
+        let offset = content.len().try_into().expect("an offset");
+        let part = router
+            .export_queued(&by_address(DEMO), entry.number, offset)
+            .await;
+        content.extend(part.ok().filter(|part| !part.is_empty()).expect("a part"));
+    }
+    assert!(content.ends_with(b"\r\n\r\ntext\r\n"));
 }
 
 /// Scheduled mail never disappears without a notice to its sender.

@@ -336,6 +336,50 @@ async fn unusable_address_is_refused_for_new_accounts_only() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn copy_of_a_served_account_has_no_password() {
+    let site = Site::new().await;
+    let id = AccountSelector::Id(site.add(DEMO, &["INBOX"]).await);
+    let router = site.world.router();
+    let phone = AppPasswordName::parse("phone").expect("a name");
+    let app_password = router
+        .app_password_add(&id, phone, Protocols::ALL)
+        .await
+        .expect("added");
+    site.back_up().await;
+    let check = async |site: &Site, copy: &str, mailbox, is_open: bool| {
+        let request = RestoreRequest {
+            mailbox,
+            ..account_to(id.clone(), Some(copy))
+        };
+        let step = site.restore(request).await.expect("restored").remove(0);
+        let remedy = format!("`facteur account passwd {copy}`");
+        assert_eq!(step.notes.concat().contains(&remedy), !is_open, "{step:?}");
+        for password in [PASSWORD, &app_password] {
+            assert_eq!(
+                site.world.session(copy, password).await.is_ok(),
+                is_open,
+                "{copy}"
+            );
+        }
+    };
+    check(&site, "active@example.org", None, false).await;
+    check(&site, "excerpt@example.org", Some(inbox()), false).await;
+    let elsewhere = Site::start(2, site.directory.clone()).await;
+    check(&elsewhere, "elsewhere@example.org", None, true).await;
+    rename(&site, DEMO, BOSS).await;
+    check(&site, DEMO, None, false).await;
+    router.account_suspend(&id, true).await.expect("suspended");
+    check(&site, OTHER, None, false).await;
+
+    let password = SecretChange::password(PASSWORD);
+    router
+        .account_set_secret(&by_address(OTHER), password)
+        .await
+        .expect("set");
+    site.session(OTHER).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
     let (site, demo) = (Site::new().await, by_address(DEMO));
     site.add(DEMO, &["INBOX"]).await;
@@ -349,10 +393,16 @@ async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
         .expect("added");
     site.back_up().await;
     for (copy, is_open) in [(BOSS, true), (OTHER, false)] {
+        // The copy of an account that is served has no password anyway.
+        router
+            .account_remove(&demo, Some(super::DAY))
+            .await
+            .expect("removed");
         assert_eq!(site.stored_by(account_to(demo.clone(), Some(copy))).await, 1);
         for password in [PASSWORD, &stolen] {
             assert_eq!(site.world.session(copy, password).await.is_ok(), is_open);
         }
+        router.account_restore(&demo).await.expect("brought back");
         router
             .account_secure(&demo, Some(SecretChange::password("a new password".to_owned())))
             .await
