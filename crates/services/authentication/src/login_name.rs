@@ -6,6 +6,7 @@ use mailstore::StoreError;
 use mailstore::account::{Account, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
+use mailstore_engine::read;
 use sasl::{IdentityQuery, KnownUser};
 use topology::FeatureLevel;
 
@@ -39,6 +40,24 @@ impl Provisioner {
         {
             tracing::debug!(account = %account.id, %error, "failed to store a login name; the next login tries again");
         }
+    }
+
+    /// Returns whether the source's password no longer opens an account, because that was secured and its own password takes precedence.
+    /// Under the account's address, the source would not have been asked.
+    pub(crate) async fn is_secured_against_source(&self, account: &Account) -> Result<bool, StoreError> {
+        if account.credentials == Credentials::default() || sasl::are_at_source(&account.credentials) {
+            return Ok(false);
+        }
+        let secured = self
+            .store
+            .read_account(account.id, |rows| Ok(read::safeguards(rows)?.secured));
+        if secured.await?.is_none() {
+            return Ok(false);
+        }
+        let known = self
+            .ask_by_name(&self_service_query(account), Some(account))
+            .await?;
+        Ok(known.is_some_and(|known| known.profile.is_none()))
     }
 
     async fn link(&self, account: &Account, name: &Address) -> Result<(), StoreError> {

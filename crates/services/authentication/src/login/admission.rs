@@ -85,10 +85,12 @@ impl PendingLogin<'_> {
             .as_ref()
             .filter(|_| !self.claims.is_entitled)
         {
-            self.authenticator
-                .provisioner
-                .learn_login_name(account, name)
-                .await;
+            let provisioner = &self.authenticator.provisioner;
+            if Box::pin(provisioner.is_secured_against_source(account)).await? {
+                tracing::info!(account = %account.id, login_name = %name, "refused a source's password for a secured account that has its own");
+                return Ok(refused(self.request));
+            }
+            provisioner.learn_login_name(account, name).await;
         }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
             self.authenticator.store.note_use(account.id);

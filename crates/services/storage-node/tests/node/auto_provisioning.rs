@@ -300,6 +300,15 @@ async fn account_follows_its_source_under_a_login_name() {
             assert_eq!(login(&router, NAME, PASSWORD).await, Ok(DEMO.to_owned()));
             let local = router.account_show(&by_address(DEMO)).await.expect("the account");
             assert!(!local.is_from_source, "it has a password of its own");
+            let secret = mailstore::ports::SecretChange::password("another long password");
+            router
+                .account_secure(&by_address(DEMO), Some(secret))
+                .await
+                .expect("secured");
+            assert_eq!(
+                login(&router, NAME, PASSWORD).await,
+                Err(LoginFailure::Credentials)
+            );
         };
         world.with_maintenance(work).await;
     }
