@@ -106,20 +106,33 @@ impl CompleteExport {
         let mut missing = self.pass(&items).await?;
         let extras = self.extras(&items);
         let mut missed_earlier = Vec::new();
+        let mut escaped = 0;
         for _ in 1..PASSES_MAX {
             if missing.is_empty() {
                 break;
             }
             match list().await {
                 Ok(items) => {
+                    let sought = messages_in(&missing);
+                    let stored = self.report.balance.stored;
                     missed_earlier.append(&mut missing);
                     missing = self.pass(&items).await?;
+                    // A message that is still in the account is new to the export in its new place.
+                    let seen = self.report.balance.stored - stored + messages_in(&missing);
+                    escaped += sought.saturating_sub(seen);
                 }
                 Err(error) => {
                     missing.push(Finding::failed("another pass", &ImportError::NotListed(error)));
                     break;
                 }
             }
+        }
+        if escaped > 0 {
+            let reason = "they were sent, purged or moved to another account before they were read";
+            missing.push(
+                Finding::new(FindingKind::Failed, "messages that have left the account", reason)
+                    .with_messages(escaped),
+            );
         }
         self.record_gaps(missing, missed_earlier);
         self.report
@@ -354,6 +367,10 @@ impl CompleteExport {
         });
         extras
     }
+}
+
+fn messages_in(findings: &[Finding]) -> u64 {
+    findings.iter().map(|finding| finding.messages).sum()
 }
 
 async fn write_file(path: PathBuf, content: Bytes) -> Result<(), ImportError> {

@@ -143,6 +143,23 @@ async fn mail_that_escapes_five_passes_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn mail_that_leaves_the_account_fails_the_export() {
+    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    fixture.create("Work", &["one", "two"]).await;
+    let (report, passes) = fixture
+        .export_during(async |fixture, pass| {
+            if pass == 1 {
+                fixture.delete("Work").await;
+                let Account { storage, selector } = &fixture.account;
+                storage.deleted_purge(selector).await.expect("purged");
+            }
+        })
+        .await;
+    assert_eq!((passes, report.balance.failed), (2, 2));
+    assert_eq!(fixture.description()["complete"], false);
+}
+
+#[tokio::test(start_paused = true)]
 async fn leader_that_cannot_list_the_queue_fails_the_export() {
     let fixture = Fixture::start(FeatureLevel::NEWEST).await;
     let list = async || Err(StoreError::Internal("it runs an older version".to_owned()));
