@@ -158,7 +158,7 @@ def test_usage_and_last_login_follow_the_owner(customer, domain, anna):
     account = customer(200, f"GET /accounts/{ben}")
     assert account["last_use"] == account["last_login"]
     assert customer(200, f"GET /domains/{domain}/unused-accounts?days=1") == {"items": [], "next": None}
-    customer(400, f"GET /domains/{domain}/unused-accounts?days=0")
+    customer(422, f"GET /domains/{domain}/unused-accounts?days=0")
     login(anna).append("INBOX", None, None, mail)
     usage = f"GET /domains/{domain}/usage"
     assert customer(200, usage) == {"accounts": 2, "storage_bytes": 2 * len(mail), "messages": 2}
@@ -288,8 +288,9 @@ def test_members_come_and_go(customer, domain, anna):
     customer(201, "POST /accounts", {"address": support, "members": [anna]})
     assert login(anna).select(f'"Other Users/{support}/INBOX"')[0] == "OK"
     expected = {"items": [{"id": ben["id"], "address": ben["address"], "state": "active"}]}
-    for _ in range(2):
-        assert customer(200, f"PATCH {path}", {"add": [ben["address"]], "remove": [anna]}) == expected
+    assert customer(200, f"PATCH {path}", {"add": [ben["address"]], "remove": [anna]}) == expected
+    assert customer(200, f"PATCH {path}", {"add": [ben["address"]]}) == expected
+    assert "not a member" in customer(422, f"PATCH {path}", {"remove": [anna]})["detail"]
     assert customer(200, f"GET {path}") == expected
     assert login(anna).select(f'"Other Users/{support}/INBOX"')[0] == "NO"
     assert "add[0]" in customer(422, f"PATCH {path}", {"add": [""]})["detail"]
