@@ -51,6 +51,15 @@ pub fn written_bytes(pid: u32) -> u64 {
     number(pid, "io", "write_bytes:")
 }
 
+/// Returns the bytes that a process has caused to be read from a disk, with the kernel's read-ahead.
+///
+/// # Panics
+/// If there is no such process.
+#[must_use]
+pub fn read_bytes(pid: u32) -> u64 {
+    number(pid, "io", "read_bytes:")
+}
+
 /// Returns the disk space that the files below a directory take. Files that vanish meanwhile do not count.
 #[must_use]
 pub fn disk_bytes(directory: &Path) -> u64 {

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use super::BenchmarkResult;
 use super::cgroup::Cgroup;
 use crate::cluster::timed;
-use crate::disk::{Disk, FileSystem};
-use crate::{Scratch, Server, ServerOptions, binary, wait};
+use crate::disk::{Disk, FileSystem, evict};
+use crate::{Scratch, Server, ServerOptions, binary, usage, wait};
 use memory::MemorySampler;
 use population::{Population, Size};
 
@@ -112,6 +112,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let scratch = Scratch::new();
     let limit = options.memory_mib.map(Cgroup::with_memory).transpose()?;
     let disk = Disk::make(FileSystem::Ext4, image_bytes >> 20);
+    disk.limit_read_ahead();
     let memory = MemorySampler::start(scratch.join("pid"));
     let mut server_options = ServerOptions::default()
         .data(&disk.path().join("data"))
@@ -262,6 +263,10 @@ impl Benchmark<'_> {
                 }
             }
         }
+        // Whatever the start needs then comes from the disk, as on a node whose data is much larger than its memory.
+        let data = fs::File::open(self.server.data()).expect("the data directory");
+        rustix::fs::syncfs(data).expect("a synced file system");
+        evict(&self.server.data()).expect("evicted files");
         self.memory.reset_peak();
         let started = Instant::now();
         self.server.restart();
@@ -271,6 +276,8 @@ impl Benchmark<'_> {
         self.say(&name, &since_start(served.iter().min()));
         let name = format!("  for all {} sampled accounts", served.len());
         self.say(&name, &since_start(served.iter().max()));
+        let read = usage::read_bytes(self.server.pid());
+        self.say("  read from the disk until then", &mebibytes(read));
         self.population.verify(self.server.access());
         self.say_memory();
     }
