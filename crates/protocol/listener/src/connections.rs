@@ -6,7 +6,6 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::task::TaskTracker;
 
 use crate::admission::{Admission, AdmissionPermit, ConnectionLimits};
-use crate::backlog::Backlog;
 use crate::client::Client;
 use crate::drain::Drain;
 use crate::error::ServeError;
@@ -72,31 +71,38 @@ impl Connections {
         }
     }
 
-    /// Passes the new connections of a listener to `serve`, until shutdown. While [`receive`](Self::receive) refuses some for lack of
-    /// CPU, it leaves most in the kernel's backlog.
+    /// Passes the new connections of a listener for users to `serve`, until shutdown. While newcomers are being refused and the CPU
+    /// is short, it leaves the excess in the kernel's backlog.
     pub async fn accept(&self, listener: &Listener, mut serve: impl FnMut(Box<dyn ByteStream>, Peer)) {
-        let mut backlog = Backlog::new(self.admission.backlog());
+        let rate = &self.load.accept_rate;
+        let configured = self.admission.backlog();
+        let accept = async {
+            let mut backlog = configured;
+            loop {
+                rate.pace().await;
+                // The backlog is first in, first out. If it took longer to pass than clients wait, each would be about to give up when it
+                // is accepted. So it holds one second's connections.
+                let length = rate.limit().map_or(configured, |limit| limit.min(configured));
+                if std::mem::replace(&mut backlog, length) != length {
+                    listener.set_backlog(length);
+                }
+                let (stream, peer) = next_connection(listener).await;
+                serve(stream, peer);
+            }
+        };
+        tokio::select! {
+            () = self.drain.begun() => {}
+            never = rate.regulate() => match never {},
+            () = accept => {}
+        }
+    }
+
+    /// Passes the new connections of a listener for the MTA to `serve`, until shutdown. No load slows it down.
+    pub async fn accept_all(&self, listener: &Listener, mut serve: impl FnMut(Box<dyn ByteStream>, Peer)) {
         loop {
-            let accept = async {
-                self.load.cpu.pace_accept().await;
-                listener.accept().await
-            };
-            let accepted = tokio::select! {
+            tokio::select! {
                 () = self.drain.begun() => return,
-                accepted = accept => accepted,
-            };
-            match accepted {
-                Ok((stream, peer)) => {
-                    if let Some(length) = backlog.count(self.load.cpu.is_shedding()) {
-                        tracing::debug!(length, "adapting the kernel's backlog to the load");
-                        listener.set_backlog(length);
-                    }
-                    serve(stream, peer);
-                }
-                Err(error) => {
-                    tracing::warn!(error = %ServeError::Accept(error), "failed to accept a connection; retrying");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
+                (stream, peer) = next_connection(listener) => serve(stream, peer),
             }
         }
     }
@@ -179,6 +185,18 @@ impl Connections {
         self.drain.begin(self.admission.connections(), time);
         self.tasks.close();
         self.tasks.wait().await;
+    }
+}
+
+async fn next_connection(listener: &Listener) -> (Box<dyn ByteStream>, Peer) {
+    loop {
+        match listener.accept().await {
+            Ok(connection) => return connection,
+            Err(error) => {
+                tracing::warn!(error = %ServeError::Accept(error), "failed to accept a connection; retrying");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
     }
 }
 

@@ -9,8 +9,8 @@
 //! Start reading at `connections.rs`, then `transport.rs`.
 #![deny(missing_docs)]
 
+mod accept_rate;
 mod admission;
-mod backlog;
 mod client;
 mod connections;
 mod cpu_gate;

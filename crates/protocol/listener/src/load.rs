@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use throttle::{Wait, WaitLog};
 use tokio::runtime::Handle;
 
+use crate::accept_rate::{AcceptRate, Arrival};
 use crate::cpu_gate::CpuGate;
 use crate::limit::Limit;
 
@@ -16,6 +17,7 @@ pub type OverloadSignal = Arc<dyn Fn() -> bool + Send + Sync>;
 pub struct Load {
     buffers: Arc<Buffers>,
     pub(crate) cpu: CpuGate,
+    pub(crate) accept_rate: AcceptRate,
     /// Reports whether the storage is overloaded.
     pub storage: Option<OverloadSignal>,
     storage_waits: WaitLog,
@@ -42,13 +44,15 @@ impl Default for Load {
 impl Load {
     pub(crate) fn new(buffered_max: usize) -> Self {
         let workers = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers());
+        let cpu = CpuGate::new(workers);
         Self {
             buffers: Arc::new(Buffers {
                 bytes: AtomicUsize::new(0),
                 bytes_max: buffered_max,
                 waits: WaitLog::default(),
             }),
-            cpu: CpuGate::new(workers),
+            accept_rate: AcceptRate::new(cpu.waits().clone()),
+            cpu,
             storage: None,
             storage_waits: WaitLog::default(),
         }
@@ -66,6 +70,16 @@ impl Load {
             return Some(Limit::StorageRequests);
         }
         None
+    }
+
+    /// Counts a login that the storage has decided, either way. An overloaded role accepts little more than that.
+    pub fn count_decided_login(&self) {
+        self.accept_rate.count(Arrival::LoginDecided);
+    }
+
+    /// Counts a login that has got a temporary error.
+    pub fn count_refused_login(&self) {
+        self.accept_rate.count(Arrival::LoginRefused);
     }
 
     /// Returns the log of the connections that were refused for lack of CPU.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::accept_rate::Arrival;
 use crate::admission::AdmissionPermit;
 use crate::client::Client;
 use crate::connections::{Connections, IncomingConnection};
@@ -71,6 +72,7 @@ impl Connections {
             Ok(permits) => self.load.cpu.pass().await.map(|()| permits),
             Err(limit) => Err(limit),
         };
+        self.count_arrival(permits.as_ref().err());
         let (permit, before_login) = match permits {
             Ok(permits) => permits,
             Err(limit) => {
@@ -101,13 +103,23 @@ impl Connections {
         }))
     }
 
+    /// Other limits concern one client, which must not slow down the listener for everybody.
+    fn count_arrival(&self, refusal: Option<&Limit>) {
+        self.load.accept_rate.count(match refusal {
+            None => Arrival::Greeted,
+            Some(Limit::Cpu) => Arrival::RefusedForCpu,
+            Some(Limit::Memory | Limit::StorageRequests) => Arrival::RefusedAtOnce,
+            Some(_) => return,
+        });
+    }
+
     async fn refuse(&self, stream: Box<dyn ByteStream>, security: Security, text: Vec<u8>) {
         let Some(_permit) = self.begin_refusal() else {
             return;
         };
         // The handshake costs a large part of what serving the client would, so it gets only spare CPU time.
-        if matches!(security, Security::Implicit(_))
-            && (self.load.cpu.is_shedding() || self.load.cpu.pass().await.is_err())
+        let is_cpu_short = self.load.cpu.is_shedding() || self.load.accept_rate.limit().is_some();
+        if matches!(security, Security::Implicit(_)) && (is_cpu_short || self.load.cpu.pass().await.is_err())
         {
             return;
         }

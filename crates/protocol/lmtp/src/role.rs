@@ -74,7 +74,7 @@ impl Lmtp {
     pub fn serve_listener(&self, listener: Listener) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let serve = |stream, peer| self.spawn(stream, peer);
-            self.shared.connections.accept(&listener, serve).await;
+            self.shared.connections.accept_all(&listener, serve).await;
         })
     }
 

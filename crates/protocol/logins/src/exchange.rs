@@ -452,6 +452,11 @@ impl Exchange<'_> {
 
     /// Updates the metrics and writes the authentication log, for fail2ban and similar tools.
     fn record(&self, outcome: LoginOutcome, limit: Option<Limit>) {
+        if outcome == LoginOutcome::Unavailable {
+            self.connections.load.count_refused_login();
+        } else if outcome != LoginOutcome::Aborted {
+            self.connections.load.count_decided_login();
+        }
         let metrics = &self.logins.metrics;
         metrics.login(self.protocol, self.mechanism_label, outcome);
         if let Some(limit) = limit {

@@ -97,7 +97,7 @@ impl MtaService {
     pub fn serve_listener(&self, listener: Listener) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let serve = |stream, peer| self.spawn(stream, peer);
-            self.shared.connections.accept(&listener, serve).await;
+            self.shared.connections.accept_all(&listener, serve).await;
         })
     }
 

@@ -87,12 +87,6 @@ impl AdmissionQueue {
         self.0.is_shedding()
     }
 
-    /// Returns whether a newcomer would get a place without waiting.
-    #[must_use]
-    pub fn has_free_place(&self) -> bool {
-        self.0.free.available_permits() > 0
-    }
-
     /// Returns the log of its refusals.
     #[must_use]
     pub fn waits(&self) -> &WaitLog {
