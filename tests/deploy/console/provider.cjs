@@ -28,7 +28,7 @@ async function listening() {
 Promise.all([listening(), listening()]).then(([[server, issuer], [tokenServer, tokenOrigin]]) => {
   const confidential = { client_id: "confidential", client_secret: "s3cret: +/&", redirect_uris: [consoleUrl] };
   const provider = new Provider(issuer, {
-    clients: [client("console", consoleUrl), client("mail", `${issuer}/mail-client`), confidential],
+    clients: [client("console", consoleUrl), client("lax", consoleUrl), client("mail", `${issuer}/mail-client`), confidential],
     claims: { email: ["email", "email_verified"] },
     conformIdTokenClaims: false,
     clientBasedCORS: (_context, origin) => origin === new URL(consoleUrl).origin,
@@ -37,6 +37,11 @@ Promise.all([listening(), listening()]).then(([[server, issuer], [tokenServer, t
     renderError: (context, error) => { context.body = error; },
   });
   provider.use(async (context, next) => {
+    // For this client it never asks a user again, and sends no `auth_time`.
+    if (context.path === "/auth" && context.query.client_id === "lax") {
+      const { prompt: _prompt, max_age: _maxAge, ...obeyed } = context.query;
+      context.query = obeyed;
+    }
     await next();
     if (context.oidc?.route === "discovery") context.body.token_endpoint = `${tokenOrigin}/token`;
   });

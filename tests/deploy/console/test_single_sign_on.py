@@ -64,6 +64,23 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
         visitor.press("Log out")
 
 
+def test_provider_is_asked_twice_for_a_new_login_and_logged_if_it_ignores_both(
+    visitor: Visitor, facteur: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    with running(facteur, tmp_path, ["console.client_id=lax"]) as own:
+        visitor.origin = own.origin
+        visitor.other_origins += [own.issuer, own.token_origin]
+        visitor.open("/me")
+        sign_on(visitor, "demo@example.org")
+        visitor.sees("demo@example.org")
+        visitor.press("Log out")
+        visitor.page.get_by_role("button", name="Use single sign-on").click()
+        visitor.sees("demo@example.org")
+    queries = [parse_qs(urlsplit(url).query) for url in visitor.requests if url.startswith(f"{own.issuer}/auth?")]
+    assert [(query.get("prompt"), query["max_age"]) for query in queries] == [(None, ["86400"]), (["login"], ["0"])]
+    assert "the identity provider has ignored `max_age`" in capfd.readouterr().err
+
+
 def test_earlier_sign_on_is_repeated_before_a_lasting_change(visitor: Visitor, server: Server, domain: str) -> None:
     """Case 290."""
     user = server.add_account(f"early@{domain}")
