@@ -49,6 +49,9 @@ impl AccountRouter {
         if owner.is_team() {
             return Err(ForwardingError::IsTeam.into());
         }
+        if added.is_empty() && removed.is_empty() {
+            return Ok(());
+        }
         let added = self.bind_members(&owner.address, added).await?;
         let entries = self.member_entries(owner.id).await?;
         let mut removed = self.leaving_members(&entries, removed).await?;

@@ -270,7 +270,11 @@ pub(crate) fn members_row(rows: &dyn ReadRows) -> Result<MembersRow, ReadError> 
     }
 }
 
-pub(crate) fn is_member(rows: &dyn ReadRows, account: AccountId) -> Result<bool, ReadError> {
+/// Returns whether another account is a member of this one, without decoding the others.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn is_member(rows: &dyn ReadRows, account: AccountId) -> Result<bool, ReadError> {
     match rows.get(key::ACCOUNT_MEMBERS)? {
         Some(row) => Ok(MembersRow::lists(&row, account)?),
         None => Ok(false),

@@ -88,8 +88,8 @@ impl AccountStore {
 
     /// Refuses a member who wants to give up their rights.
     pub(super) async fn check_may_leave(&self, owner: AccountId, user: AccountId) -> Result<(), StoreError> {
-        let members = self.read_account(owner, |rows| Ok(read::members(rows)?)).await?;
-        if members.contains_key(&user) {
+        let is_member = self.read_account(owner, move |rows| Ok(read::is_member(rows, user)?));
+        if is_member.await? {
             return Err(MembersError::CannotLeave.into());
         }
         Ok(())

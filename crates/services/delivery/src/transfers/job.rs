@@ -9,7 +9,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::rights::SharingNotice;
 use mailstore::transfer::{
-    Transfer, TransferCommand, TransferId, TransferNumber, TransferOutcome, TransferPayload,
+    Transfer, TransferCommand, TransferId, TransferKind, TransferNumber, TransferOutcome, TransferPayload,
 };
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::{BlobId, Rejection, StoreError};
@@ -87,6 +87,7 @@ impl Transfers {
             from: queue.account,
             number,
         };
+        let is_move = transfer.kind == TransferKind::Move;
         let fallback = transfer.fallback.clone();
         let mailbox = transfer.payload.mailbox.clone();
         let event = Box::new(describe(&transfer));
@@ -151,13 +152,18 @@ impl Transfers {
         let group = self.store.group_of(to);
         let is_safe =
             outcome.is_err() || group == queue.group || self.store.replication().is_on_standby(group).await;
-        // A member's mail client deletes by moving to their own Trash, where the other members cannot get the message back.
-        let members = self
-            .store
-            .read_account(queue.account, |rows| Ok(read::members(rows)?));
-        let is_retained = !is_safe || !members.await?.is_empty();
-        let undelete = self.store.undelete_policy().filter(|_| is_retained).cloned();
+        let undelete = match self.store.undelete_policy() {
+            // A member's mail client deletes by moving to their own Trash, where the other members cannot get the message back.
+            Some(policy) if is_move && (!is_safe || self.has_members(queue).await?) => Some(policy.clone()),
+            Some(_) | None => None,
+        };
         self.settle(queue, number, outcome, undelete).await
+    }
+
+    async fn has_members(&self, queue: AccountQueue) -> Result<bool, StoreError> {
+        self.store
+            .read_account(queue.account, |rows| Ok(!read::members(rows)?.is_empty()))
+            .await
     }
 
     async fn has_later_transfers(&self, queue: AccountQueue) -> Result<bool, StoreError> {
