@@ -107,6 +107,10 @@ impl Topology {
                 if self.feature_level < FeatureLevel::BACKUP_FORKS && level >= FeatureLevel::BACKUP_FORKS {
                     self.backup.settled = self.takeover;
                 }
+                // Its accounts are older than its records of their use, whichever version has bootstrapped it.
+                if self.feature_level < FeatureLevel::LAST_USE && level >= FeatureLevel::LAST_USE {
+                    self.founding_level = self.founding_level.min(FeatureLevel::VERSION_0_5);
+                }
                 self.raise(level)?;
             }
             Command::ForceSingleNode(last) => self.force_single_node(last)?,

@@ -64,7 +64,7 @@ pub struct Topology {
     /// Whether a node has met a password without a SCRAM verifier, so that proxies do not advertise SCRAM by default.
     pub lacks_scram: bool,
     /// The feature level at which the cluster was bootstrapped; 0 if that was below [`FeatureLevel::TENANTS`]. Upgraded clusters keep
-    /// earlier defaults.
+    /// earlier defaults. It is below [`FeatureLevel::LAST_USE`] once the cluster has been raised to that.
     pub founding_level: FeatureLevel,
     /// Whether the accounts from before [`FeatureLevel::TENANTS`] are in the indexes of their domains.
     pub has_domain_index: bool,

@@ -1,6 +1,5 @@
 //! The store, its components, and the mapping of accounts to groups.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -17,6 +16,7 @@ use crate::authorise::{RemoteUsers, SilentGroups};
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
 use crate::history::PendingTallies;
+use crate::last_use::NotedUses;
 use crate::losses::Losses;
 use crate::offloaded::Recalls;
 use crate::options::StoreOptions;
@@ -81,8 +81,7 @@ struct Inner {
     senders: Senders,
     /// Whether a user has called lately.
     user_mark: AtomicBool,
-    /// The accounts whose use has yet to be recorded.
-    used: Mutex<BTreeSet<AccountId>>,
+    noted_uses: NotedUses,
     silent_groups: SilentGroups,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<AccountRouter>>,
@@ -141,7 +140,7 @@ impl AccountStore {
             tallies: Mutex::new(tallies),
             senders: Senders::default(),
             user_mark: AtomicBool::default(),
-            used: Mutex::default(),
+            noted_uses: NotedUses::default(),
             silent_groups: SilentGroups::default(),
             growth_subscriber: OnceLock::new(),
             options,
@@ -162,15 +161,8 @@ impl AccountStore {
         self.inner.user_mark.swap(false, Ordering::Relaxed)
     }
 
-    /// Notes a [use](mailstore::last_use) of a locally led account, which a background job records.
-    pub fn note_use(&self, account: AccountId) {
-        self.inner.used.lock().insert(account);
-    }
-
-    /// Returns the accounts that were noted since the last call of this.
-    #[must_use]
-    pub fn take_used(&self) -> BTreeSet<AccountId> {
-        std::mem::take(&mut self.inner.used.lock())
+    pub(crate) fn noted_uses(&self) -> &NotedUses {
+        &self.inner.noted_uses
     }
 
     pub(crate) fn silent_groups(&self) -> &SilentGroups {

@@ -290,6 +290,13 @@ impl Node {
         {
             self.delivery.outbox.end_lost_attempt(*account, *number).await?;
         }
+        if let (
+            Subject::Account(account),
+            Command::Account(AccountCommand::Restore | AccountCommand::Border(BorderCommand::Restore)),
+        ) = (&subject, &command)
+        {
+            Box::pin(self.store.record_restore(*account)).await?;
+        }
         let mut command = self.store.authorise_arrival(&subject, command).await?;
         if let Subject::Account(account) = subject {
             // The command itself names the sender of the messages.

@@ -41,10 +41,10 @@ impl Job for LastUse {
     async fn round(&mut self) -> Round {
         let store = &self.node.store;
         let mut used = store.take_used();
-        if store.feature_level() < FeatureLevel::LAST_USE {
-            return Ok(PAUSE);
-        }
-        if Instant::now() >= self.next_session_check {
+        // Until the watch begins, the check stays due.
+        let known = store.replication().known_topology();
+        let is_watched = known.is_some_and(|known| known.use_watched_since().is_some());
+        if is_watched && Instant::now() >= self.next_session_check {
             self.next_session_check = Instant::now() + SESSION_CHECK_INTERVAL;
             used.extend(store.sessions().accounts());
         }
@@ -75,11 +75,10 @@ impl LastUse {
         let Some(access) = self.router.topology() else {
             return Ok(());
         };
-        if access
-            .known()
-            .get()
-            .is_none_or(|known| known.use_watched_since().is_some())
-        {
+        let is_due = access.known().get().is_some_and(|known| {
+            known.feature_level >= FeatureLevel::LAST_USE && known.use_watched_since().is_none()
+        });
+        if !is_due {
             return Ok(());
         }
         let begun = access

@@ -9,7 +9,7 @@ use mailstore::time::Timestamp;
 use simulation::log_in;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use topology::{FeatureLevel, Topology};
+use topology::{Command, FeatureLevel, Topology};
 
 use crate::customers::Site;
 use crate::domains::domain;
@@ -119,6 +119,24 @@ async fn open_session_is_a_use() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restored_account_is_not_unused() {
+    let site = site(FeatureLevel::NEWEST).await;
+    let work = async {
+        let anna = by_address(ANNA);
+        let removed = site.router.account_remove(&anna, Some(DAY * 60)).await;
+        removed.expect("removed");
+        site.world.skip(DAY * 40);
+        site.router.account_restore(&anna).await.expect("restored");
+        let refused = site.router.account_restore(&by_address(BEN)).await;
+        refused.expect_err("it is not removed");
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["ben"]);
+        site.world.skip(DAY * 32);
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["anna", "ben"]);
+    };
+    site.world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn list_is_refused_until_the_upgrade_is_finalized() {
     let site = site(FeatureLevel::VERSION_0_5).await;
     site.world.skip(DAY * 100);
@@ -126,20 +144,22 @@ async fn list_is_refused_until_the_upgrade_is_finalized() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn upgraded_cluster_notes_when_the_watch_begins() {
-    let site = site(FeatureLevel::NEWEST).await;
-    let upgraded = Topology {
-        founding_level: FeatureLevel::VERSION_0_5,
-        ..Topology::clone(&site.world.topology().expect("a topology"))
-    };
-    assert_eq!(upgraded.use_watched_since(), None);
+async fn cluster_that_began_at_an_earlier_level_is_watched_from_its_upgrade() {
+    let site = site(FeatureLevel::VERSION_0_5).await;
+    let topology = || Topology::clone(&site.world.topology().expect("a topology"));
+    assert_eq!(topology().founding_level, FeatureLevel::NEWEST);
+    let before = site.router.now();
     let access = site.world.administrator();
-    access.known().learn(upgraded);
+    let raised = access
+        .submit(&Command::RaiseFeatureLevel(FeatureLevel::NEWEST))
+        .await;
+    raised.expect("a response").expect("raised");
+    sleep(ROUND).await;
+    access.known().learn(topology());
     let router = site
         .world
         .router()
         .map_router(|router| router.with_topology(access));
-    let before = router.now();
     let jobs = site
         .world
         .first_running()
@@ -147,13 +167,8 @@ async fn upgraded_cluster_notes_when_the_watch_begins() {
         .clone()
         .maintain(router, CancellationToken::new());
     timeout(ROUND, Box::pin(jobs)).await.expect_err("the jobs go on");
-    let since = site
-        .world
-        .topology()
-        .expect("a topology")
-        .use_watch
-        .expect("a time");
-    assert!((before..=before.after(ROUND)).contains(&since));
+    let since = topology().use_watched_since().expect("a time");
+    assert!((before..=site.router.now()).contains(&since));
 }
 
 #[test]
