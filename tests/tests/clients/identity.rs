@@ -2,6 +2,7 @@
 
 mod databases;
 mod directories;
+mod login_names;
 mod restrictions;
 mod shared_aliases;
 

@@ -13,7 +13,7 @@ use mailstore::forwarding::ForwardingError;
 use mailstore::last_use::UNUSED_DAYS_MAX;
 use mailstore::login::LoginRules;
 use mailstore::ports::{
-    AccountAdd, AccountPage, AccountSelector, Administration, SecretChange, SharedAccountAdd,
+    AccountAdd, AccountPage, AccountSelector, Administration, BoxStream, SecretChange, SharedAccountAdd,
 };
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -75,6 +75,9 @@ pub enum AccountCommand {
         /// Remove the password, and give the account to the user who has its address in an identity source
         #[arg(long, conflicts_with_all = ["hash", "password_stdin"])]
         from_source: bool,
+        /// That user's login name, if the source does not find them by the address
+        #[arg(long, value_name = "NAME", requires = "from_source", conflicts_with_all = ["hash", "password_stdin"])]
+        login_name: Option<String>,
     },
     /// Restrict logins by protocol and client network
     ///
@@ -207,9 +210,10 @@ pub(crate) async fn run(
             account,
             secret,
             from_source,
+            login_name,
         } => {
             if *from_source {
-                use_source(&account.account, format, service, console).await
+                use_source(&account.account, login_name.as_deref(), format, service, console).await
             } else {
                 change_password(&account.account, secret, format, service, console).await
             }
@@ -239,37 +243,46 @@ async fn list_accounts(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let after = arguments.after;
-    let period = match arguments.unused_days {
-        Some(days) => Some(
-            service
-                .use_watch()
-                .await?
-                .last_days(days)
-                .map_err(|error| invalid(error.to_string()))?,
-        ),
-        None => None,
+    let accounts = match arguments.unused_days {
+        Some(days) => unused_accounts(arguments, days, service).await?,
+        None => listed_accounts(arguments, arguments.limit, service).await?,
     };
-    // The server does not know which accounts count.
-    let limit = arguments.limit.filter(|_| period.is_none());
-    let mut accounts = match &arguments.domain {
-        Some(name) => if arguments.removed {
-            service
-                .domain_removed_accounts(name, AccountPage { after, limit })
-                .await
-        } else {
-            service.domain_accounts(name, AccountPage { after, limit }).await
-        }
-        .map_err(|error| domain::explain(error, name))?,
-        None => service.account_list().await?,
-    };
-    if let Some(period) = period {
-        let count_max = arguments.limit.and_then(|limit| usize::try_from(limit).ok());
-        let unused = accounts.try_filter(move |info| ready(period.is_unused(info)));
-        accounts = unused.take(count_max.unwrap_or(usize::MAX)).boxed();
-    }
     let views = |info: &AccountInfo| vec![AccountView::from(info)];
     list(accounts, views, COLUMNS, row, format, console).await
+}
+
+async fn listed_accounts(
+    arguments: &AccountListArguments,
+    limit: Option<u64>,
+    service: &dyn Administration,
+) -> Result<BoxStream<Result<AccountInfo, StoreError>>, CliError> {
+    let Some(name) = &arguments.domain else {
+        return Ok(service.account_list().await?);
+    };
+    let page = AccountPage {
+        after: arguments.after,
+        limit,
+    };
+    let accounts = if arguments.removed {
+        service.domain_removed_accounts(name, page).await
+    } else {
+        service.domain_accounts(name, page).await
+    };
+    accounts.map_err(|error| domain::explain(error, name))
+}
+
+async fn unused_accounts(
+    arguments: &AccountListArguments,
+    days: u16,
+    service: &dyn Administration,
+) -> Result<BoxStream<Result<AccountInfo, StoreError>>, CliError> {
+    let period = service.use_watch().await?.last_days(days);
+    let period = period.map_err(|error| invalid(error.to_string()))?;
+    // The server does not know which accounts count, so the limit applies here.
+    let accounts = listed_accounts(arguments, None, service).await?;
+    let count_max = arguments.limit.and_then(|limit| usize::try_from(limit).ok());
+    let unused = accounts.try_filter(move |info| ready(period.is_unused(info)));
+    Ok(unused.take(count_max.unwrap_or(usize::MAX)).boxed())
 }
 
 async fn restore(
@@ -327,12 +340,13 @@ async fn change_password(
 
 async fn use_source(
     account: &AccountSelector,
+    login_name: Option<&str>,
     format: Format,
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let name = named(account);
-    let marker = SecretChange::Hash(sasl::FROM_SOURCE.to_owned());
+    let marker = SecretChange::Hash([sasl::FROM_SOURCE, login_name.unwrap_or_default()].concat());
     match service.account_set_secret(account, marker).await {
         Ok(()) => confirm(
             format,
@@ -346,9 +360,14 @@ async fn use_source(
             exit: CliError::from(error).exit(),
         }),
         Err(error @ StoreError::Rejected(Rejection::Secret)) => Err(CliError::Explained {
-            message: format!(
-                "no identity source has {name}; see `facteur identity test {name} --protocol lmtp`"
-            ),
+            message: match login_name {
+                Some(login) => format!(
+                    "no identity source has {name} under the login name {login}; see `facteur identity test {login} --protocol lmtp`"
+                ),
+                None => format!(
+                    "no identity source has {name}; see `facteur identity test {name} --protocol lmtp`, or give the user's `--login-name`"
+                ),
+            },
             exit: CliError::from(error).exit(),
         }),
         Err(error) => Err(error.into()),
@@ -492,6 +511,9 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
             .from_source
             .then(|| ("Password", "in an identity source".to_owned())),
     );
+    if !account.login_names.is_empty() {
+        fields.push(("Login names", account.login_names.join(", ")));
+    }
     fields.extend((!account.forward.is_empty()).then(|| ("Forward", account.forward.join(", "))));
     if let Some(protocols) = &account.protocols {
         fields.push(("Protocols", protocols.join(", ")));

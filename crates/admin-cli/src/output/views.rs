@@ -53,6 +53,9 @@ pub(crate) struct AccountView {
     /// Whether an identity source holds its password; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_source: bool,
+    /// The names under which it follows that source; omitted if it has none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) login_names: Vec<String>,
     /// The targets of its forward; omitted if it has none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) forward: Vec<String>,
@@ -135,6 +138,7 @@ impl From<&AccountInfo> for AccountView {
             last_login: info.last_login.map(time),
             last_use: info.last_use.map(time),
             from_source: info.is_from_source,
+            login_names: info.login_names.iter().map(ToString::to_string).collect(),
             forward: TargetList::from(&info.forwarding.forward.targets).targets,
             protocols: some_protocols(info.login_rules.protocols),
             networks: info

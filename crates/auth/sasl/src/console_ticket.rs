@@ -5,11 +5,12 @@
 
 use bytes::{BufMut, Bytes};
 use mailstore::AccountId;
+use mailstore::address::Address;
 use mailstore::time::Timestamp;
 
 use crate::codec::Reader;
 use crate::error::TokenError;
-use crate::token::{KeyRing, TokenSigner};
+use crate::token::{KeyRing, TokenSigner, optional_address, put_address};
 
 /// First byte of a console ticket; see `ticket.rs`.
 const KIND: u8 = 0xc3;
@@ -18,11 +19,12 @@ const STAFF: u8 = 2;
 /// The tags of optional fields, which nodes below feature level 15 refuse.
 const AUTHENTICATED: u8 = 3;
 const HASH_DIGEST: u8 = 4;
-/// Nodes below feature level 16 refuse this one.
+/// Nodes below feature level 16 refuse these.
 const ACTIVE: u8 = 5;
+const LOGIN_NAME: u8 = 6;
 
 /// The claims in a console ticket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsoleClaims {
     /// Who has logged in.
     pub holder: TicketHolder,
@@ -32,6 +34,8 @@ pub struct ConsoleClaims {
     pub authenticated: Option<Timestamp>,
     /// A keyed digest of the password's hash in the identity source then.
     pub hash_digest: Option<[u8; 32]>,
+    /// The name that a user has given with their password, unless it was their address.
+    pub login_name: Option<Address>,
     /// The last action of its holder, if they have been at work without a break since they proved who they are.
     pub active: Option<Timestamp>,
 }
@@ -88,6 +92,10 @@ impl TokenSigner {
             body.put_u8(ACTIVE);
             body.put_u64(active.0);
         }
+        if let Some(name) = &claims.login_name {
+            body.put_u8(LOGIN_NAME);
+            put_address(&mut body, Some(name));
+        }
         self.sign(body)
     }
 }
@@ -121,6 +129,7 @@ fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
         expires,
         authenticated: None,
         hash_digest: None,
+        login_name: None,
         active: None,
     };
     while !reader.is_empty() {
@@ -128,6 +137,7 @@ fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
             AUTHENTICATED => claims.authenticated = Some(Timestamp(reader.u64()?)),
             HASH_DIGEST => claims.hash_digest = Some(reader.array()?),
             ACTIVE => claims.active = Some(Timestamp(reader.u64()?)),
+            LOGIN_NAME => claims.login_name = optional_address(reader)?,
             _ => return None,
         }
     }
@@ -164,6 +174,7 @@ mod tests {
                 expires: Timestamp(100),
                 authenticated,
                 hash_digest,
+                login_name: hash_digest.and(Address::parse("web12p1")),
                 active: authenticated.filter(|_| holder == staff),
             };
             let ticket = signer.mint_console_ticket(&claims);

@@ -13,7 +13,8 @@ use crate::verifiers::Verifiers;
 /// First byte of the credentials of an account backed by an external source; see [`credentials_at_source`].
 pub(crate) const AT_SOURCE: u8 = Credentials::AT_SOURCE;
 
-/// Given in place of a hash, it assigns an account to the user who has its address in an identity source.
+/// Given in place of a hash, it assigns an account to the user who has its address in an identity source. Their login name may
+/// follow it, from feature level 16 on.
 pub const FROM_SOURCE: &str = "{SOURCE}";
 
 /// The protocol used in lookups for mail delivery, as opposed to logins.
@@ -140,6 +141,13 @@ pub trait IdentitySource: Send + Sync + 'static {
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, AuthError>;
 
+    /// Returns the login names, other than the address itself, of the users who have this address. Only a source that can be read as
+    /// a whole knows them: a passwd-file.
+    ///
+    /// # Errors
+    /// As [`look_up`](Self::look_up).
+    async fn login_names(&self, address: &Address) -> Result<Vec<Address>, AuthError>;
+
     /// Checks the password of a user for whom [`look_up`](Self::look_up) returned [`PasswordLocation::Source`].
     ///
     /// # Errors
@@ -163,6 +171,10 @@ impl IdentitySource for StoredAccounts {
             password_at: PasswordLocation::Local(verifiers),
             profile: None,
         }))
+    }
+
+    async fn login_names(&self, _: &Address) -> Result<Vec<Address>, AuthError> {
+        Ok(Vec::new())
     }
 
     async fn check(&self, _: &IdentityQuery, _: &Secret<String>) -> Result<bool, AuthError> {

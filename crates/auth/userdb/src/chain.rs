@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use mailstore::account::{Account, Credentials};
+use mailstore::address::Address;
 use opentelemetry::metrics::Meter;
 use sasl::{
     AuthError, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts, Verifiers,
@@ -179,6 +180,15 @@ impl IdentitySource for IdentitySources {
         } else {
             Ok(None)
         }
+    }
+
+    async fn login_names(&self, address: &Address) -> Result<Vec<Address>, AuthError> {
+        let mut names = Vec::new();
+        for client in self.others() {
+            let listed = client.login_names(address).await;
+            names.extend(listed.map_err(|error| unavailable(client, &error))?);
+        }
+        Ok(names)
     }
 
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
+use mailstore::address::Address;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
 use sasl::{IdentityQuery, Secret};
@@ -124,6 +125,21 @@ impl SourceClient {
             self.warn_of_field(field);
         }
         Ok(found.map(Arc::new))
+    }
+
+    /// Returns the [login names](sasl::IdentitySource::login_names) of an address. They are not cached.
+    ///
+    /// # Errors
+    /// Fails if the source does.
+    pub(crate) async fn login_names(&self, address: &Address) -> Result<Vec<Address>, IdentityError> {
+        let Some(listing) = self.source.login_names(address) else {
+            return Ok(Vec::new());
+        };
+        let listed = self.request(
+            listing,
+            |names: &Vec<Address>| if names.is_empty() { "unknown" } else { "known" },
+        );
+        listed.await
     }
 
     /// Checks the password of a user who was just looked up; `None` if the source does not have the user. While the

@@ -113,24 +113,29 @@ impl Entry {
         self
     }
 
+    /// Returns the account's address for a user who was looked up under this name, or `None` if it is not valid.
+    pub(crate) fn address_under(&self, name: &Address) -> Option<Address> {
+        Address::unquoted(&format!("{}{}", self.address.trim(), self.inherited_domain(name)))
+    }
+
+    /// Returns the name's `@domain` if the address has none. Otherwise accounts of different domains would be merged.
+    fn inherited_domain(&self, name: &Address) -> String {
+        let domain = name.domain().filter(|_| !self.address.contains('@'));
+        domain.map(|domain| format!("@{domain}")).unwrap_or_default()
+    }
+
     /// Converts the entry to a user. `default_scheme` applies to hashes without a scheme prefix.
     ///
     /// # Errors
     /// Fails if the address is not valid for an account, or if a login finds its hash unusable.
     pub(crate) fn user(&self, query: &IdentityQuery, default_scheme: &str) -> Result<KnownUser, AuthError> {
-        let domain = query.name.domain();
-        // Otherwise accounts of different domains would be merged.
-        let suffix = domain
-            .filter(|_| !self.address.contains('@'))
-            .map(|domain| format!("@{domain}"))
-            .unwrap_or_default();
-        let address = format!("{}{suffix}", self.address.trim());
+        let suffix = self.inherited_domain(&query.name);
         let key = self
             .id
             .as_ref()
             .and_then(|(kind, id)| SourceKey::new(kind, &[id, suffix.as_bytes()].concat()));
         let mut restrictions = self.restrictions.clone();
-        let address = Address::unquoted(&address).ok_or(AuthError::InvalidName)?;
+        let address = self.address_under(&query.name).ok_or(AuthError::InvalidName)?;
         let aliases = self.aliases.iter();
         let aliases = aliases.filter_map(|alias| Address::unquoted(alias));
         Ok(KnownUser {

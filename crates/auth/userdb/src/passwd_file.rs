@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bulkhead::Bulkhead;
+use futures::future::BoxFuture;
 use mailstore::address::Address;
 use sasl::{IdentityQuery, Secret};
 use tokio::sync::Mutex;
@@ -22,12 +23,37 @@ pub(crate) struct PasswdFile {
     path: PathBuf,
     /// The domain of users without one.
     default_domain: Option<Arc<str>>,
-    read: Mutex<Option<(Stamp, Arc<Users>)>>,
+    read: Mutex<Option<(Stamp, Arc<Content>)>>,
     /// One thread. A timeout releases the lock, but not a call that hangs.
     bulkhead: Bulkhead,
 }
 
 type Users = HashMap<Address, Entry>;
+
+/// One version of the file.
+struct Content {
+    users: Users,
+    /// The sorted names of the lines whose field `user` has another address, by that address.
+    login_names: HashMap<Address, Vec<Address>>,
+}
+
+impl Content {
+    fn new(users: Users) -> Self {
+        let mut login_names: HashMap<_, Vec<_>> = HashMap::new();
+        for (name, entry) in users
+            .iter()
+            .filter(|(name, entry)| entry.address != name.as_str())
+        {
+            if let Some(address) = entry.address_under(name).filter(|address| address != name) {
+                login_names.entry(address).or_default().push(name.clone());
+            }
+        }
+        for names in login_names.values_mut() {
+            names.sort();
+        }
+        Self { users, login_names }
+    }
+}
 
 /// Detects file changes: inode, size and modification time.
 type Stamp = (u64, u64, i64, i64);
@@ -53,7 +79,7 @@ impl PasswdFile {
         self.bulkhead.run_blocking(move || call(&path)).await?
     }
 
-    async fn users(&self) -> Result<Arc<Users>, IdentityError> {
+    async fn content(&self) -> Result<Arc<Content>, IdentityError> {
         let failed = |source| IdentityError::File {
             path: self.path.clone(),
             source,
@@ -63,11 +89,11 @@ impl PasswdFile {
         loop {
             let now = stamp(&self.access(|path| path.metadata()).await.map_err(failed)?);
             match &*read {
-                Some((before, users)) if *before == now => return Ok(Arc::clone(users)),
+                Some((before, known)) if *before == now => return Ok(Arc::clone(known)),
                 // A writer may not have finished, so the loop checks the file again.
                 Some(_) | None => {
                     let content = self.access(|path| std::fs::read(path)).await.map_err(failed)?;
-                    if content.is_empty() && read.as_ref().is_some_and(|(_, users)| !users.is_empty()) {
+                    if content.is_empty() && read.as_ref().is_some_and(|(_, known)| !known.users.is_empty()) {
                         let cause = "the file has been truncated; to remove all users, leave a comment in it";
                         return Err(failed(std::io::Error::other(cause)));
                     }
@@ -83,7 +109,7 @@ impl PasswdFile {
                     for (line, reason) in skipped {
                         tracing::warn!(%path, line, flaw = reason, "skipping invalid line in passwd-file");
                     }
-                    *read = Some((now, Arc::new(users)));
+                    *read = Some((now, Arc::new(Content::new(users))));
                 }
             }
         }
@@ -93,7 +119,17 @@ impl PasswdFile {
 #[async_trait]
 impl Source for PasswdFile {
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        Ok(self.users().await?.get(&query.name).cloned())
+        Ok(self.content().await?.users.get(&query.name).cloned())
+    }
+
+    fn login_names<'a>(
+        &'a self,
+        address: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<Vec<Address>, IdentityError>>> {
+        Some(Box::pin(async move {
+            let content = self.content().await?;
+            Ok(content.login_names.get(address).cloned().unwrap_or_default())
+        }))
     }
 }
 
@@ -169,6 +205,18 @@ mod tests {
             StoredPassword::Hash(hash) => Some(hash.expose()),
             StoredPassword::None | StoredPassword::BindDn(_) => None,
         }
+    }
+
+    #[test]
+    fn lines_are_listed_by_the_address_in_their_field() {
+        let text = "web2@example.org:x::::::user=anna\nweb1:x::::::user=Anna@example.org\n\
+                    anna@example.org:x::::::user=anna\nben@example.org:x";
+        let content = Content::new(parse(text, None).0);
+        let names = vec![imap("web1").name, imap("web2@example.org").name];
+        assert_eq!(
+            content.login_names,
+            HashMap::from([(imap("anna@example.org").name, names)])
+        );
     }
 
     /// Uses a byte order mark and CRLF line endings, as Windows editors do.
@@ -258,7 +306,11 @@ mod tests {
             .expect("a runtime");
         let other = runtime.block_on(async {
             for _ in 0..8 {
-                assert!(timeout(Duration::from_millis(10), source.users()).await.is_err());
+                assert!(
+                    timeout(Duration::from_millis(10), source.content())
+                        .await
+                        .is_err()
+                );
             }
             timeout(Duration::from_secs(30), tokio::task::spawn_blocking(|| ())).await
         });

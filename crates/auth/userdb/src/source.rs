@@ -1,6 +1,8 @@
 //! The trait that external identity sources implement.
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
+use mailstore::address::Address;
 use sasl::{IdentityQuery, Secret};
 
 use crate::entry::Entry;
@@ -14,6 +16,15 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// # Errors
     /// Fails if the source cannot answer.
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError>;
+
+    /// Returns the request for the [login names](sasl::IdentitySource::login_names) of an address, if the source can list them.
+    fn login_names<'a>(
+        &'a self,
+        address: &'a Address,
+    ) -> Option<BoxFuture<'a, Result<Vec<Address>, IdentityError>>> {
+        let _ = address;
+        None
+    }
 
     /// Checks a password by binding as the entry's DN. Only LDAP sources support this.
     ///

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use crate::account::Credentials;
 use crate::address::Address;
 
-/// Separates the key and the login name in an account's credentials. No address has a control character.
+/// Maximum number of login names that an account stores.
+const LOGIN_NAMES_MAX: usize = 8;
+/// Separates the key, the linked address and the login names in an account's credentials. No address has a control character.
 const FIELD_SEPARATOR: char = '\n';
 
 /// A user's stable ID in an identity source. The account's credentials hold it, and a reserved address record leads from it to
@@ -63,18 +65,36 @@ impl Credentials {
         SourceKey::parse(self.source_fields().next()?)
     }
 
-    /// Returns the name under which the source knows the account's owner, if it does not find them by the account's address.
+    /// Returns credentials [at the source](Self::at_source) with the same login names, and this key.
     #[must_use]
-    pub fn login_name(&self) -> Option<Address> {
+    pub fn with_source_key(&self, key: Option<&SourceKey>) -> Self {
+        let credentials = Self::at_source(key);
+        match self.linked_address() {
+            Some(address) => credentials.with_login_names(&address, &self.login_names()),
+            None => credentials,
+        }
+    }
+
+    /// Returns the names under which the source knows the account's owner, if it does not find them by the account's address.
+    #[must_use]
+    pub fn login_names(&self) -> Vec<Address> {
+        self.source_fields().skip(2).filter_map(Address::parse).collect()
+    }
+
+    /// Returns the address that the source had for those names when they were stored. A rename of the account does not change it.
+    #[must_use]
+    pub fn linked_address(&self) -> Option<Address> {
         Address::parse(self.source_fields().nth(1)?)
     }
 
-    /// Returns credentials [at the source](Self::at_source) with the same key, and this login name. One needs feature level 16.
+    /// Returns credentials [at the source](Self::at_source) with the same key, and the first eight of the login names that the source
+    /// has for this address. They need feature level 16.
     #[must_use]
-    pub fn with_login_name(&self, name: Option<&Address>) -> Self {
+    pub fn with_login_names(&self, address: &Address, names: &[Address]) -> Self {
+        debug_assert!(!names.is_empty(), "an address is linked by a login name");
         let mut bytes = Self::at_source(self.source_key().as_ref()).0.to_vec();
-        if let Some(name) = name {
-            bytes.extend(format!("{FIELD_SEPARATOR}{name}").bytes());
+        for field in std::iter::once(address).chain(names.iter().take(LOGIN_NAMES_MAX)) {
+            bytes.extend(format!("{FIELD_SEPARATOR}{field}").bytes());
         }
         Self(bytes.into())
     }
@@ -90,17 +110,42 @@ impl Credentials {
 mod tests {
     use super::*;
 
+    fn address(text: &str) -> Address {
+        Address::parse(text).unwrap()
+    }
+
     #[test]
-    fn key_and_login_name_are_independent() {
+    fn key_and_login_names_are_independent() {
+        let anna = address("anna@example.org");
+        let names = [address("web12p1"), address("web13p1")];
         for key in [None, SourceKey::new("uuid", b"anna")] {
-            for name in [None, Address::parse("web12p1")] {
-                let earlier =
-                    Credentials::at_source(key.as_ref()).with_login_name(Address::parse("old").as_ref());
-                let credentials = earlier.with_login_name(name.as_ref());
-                assert_eq!(credentials.source_key(), key);
-                assert_eq!(credentials.login_name(), name);
-            }
+            let unlinked = Credentials::at_source(key.as_ref());
+            assert_eq!(Credentials::NO_LOGIN.with_source_key(key.as_ref()), unlinked);
+            assert_eq!(
+                (unlinked.linked_address(), unlinked.login_names()),
+                (None, vec![])
+            );
+
+            let linked = unlinked.with_login_names(&anna, &names);
+            assert_eq!(linked.source_key(), key);
+            assert_eq!(linked.linked_address().as_ref(), Some(&anna));
+            assert_eq!(linked.login_names(), names);
+            let earlier = Credentials::at_source(SourceKey::new("uuid", b"ben").as_ref());
+            assert_eq!(
+                earlier
+                    .with_login_names(&anna, &names)
+                    .with_source_key(key.as_ref()),
+                linked
+            );
         }
-        assert_eq!(Credentials::NO_LOGIN.login_name(), None);
+    }
+
+    #[test]
+    fn surplus_login_name_displaces_no_other() {
+        let names: Vec<_> = (0..=LOGIN_NAMES_MAX)
+            .map(|number| address(&format!("web{number}")))
+            .collect();
+        let linked = Credentials::default().with_login_names(&address("anna@example.org"), &names);
+        assert_eq!(linked.login_names(), names[..LOGIN_NAMES_MAX]);
     }
 }

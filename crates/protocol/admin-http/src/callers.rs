@@ -12,6 +12,7 @@ use axum::http::{HeaderMap, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
+use mailstore::address::Address;
 use mailstore::ports::{AccountSelector, Login, LoginFailure};
 use mailstore::support::NoticeStyle;
 use oauth::Identity;
@@ -144,8 +145,7 @@ impl Shared {
                 "send the address and password with HTTP Basic",
             )
         };
-        let decoded = credentials(headers, "Basic").and_then(|text| BASE64_STANDARD.decode(text).ok());
-        let pair = Zeroizing::new(decoded.ok_or_else(missing)?);
+        let pair = basic_pair(headers).ok_or_else(missing)?;
         let mut halves = pair.splitn(2, |byte| *byte == b':');
         let (user, password) = halves.next().zip(halves.next()).ok_or_else(missing)?;
         Ok((
@@ -206,6 +206,19 @@ impl Shared {
         let guard = self.parts.ports.guard_for_login(login, origin.client.address);
         Owner(guard, AccountSelector::Id(login.account))
     }
+}
+
+/// Returns the name that a request sends with HTTP Basic.
+pub(crate) fn basic_user(headers: &HeaderMap) -> Option<Address> {
+    let pair = basic_pair(headers)?;
+    let user = pair.split(|byte| *byte == b':').next()?;
+    sasl::login_name(std::str::from_utf8(user).ok()?).ok()
+}
+
+/// Returns the request's `user:password` (RFC 7617 §2).
+fn basic_pair(headers: &HeaderMap) -> Option<Zeroizing<Vec<u8>>> {
+    let decoded = BASE64_STANDARD.decode(credentials(headers, "Basic")?);
+    decoded.ok().map(Zeroizing::new)
 }
 
 fn refusal(failure: LoginFailure) -> Problem {

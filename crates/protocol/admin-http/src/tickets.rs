@@ -18,7 +18,7 @@ use topology::{ApiToken, ApiTokenHash, FeatureLevel};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use crate::callers::{Admin, BEARER, Owner, credentials};
+use crate::callers::{Admin, BEARER, Owner, basic_user, credentials};
 use crate::problem::Problem;
 use crate::role::Shared;
 use crate::routes::Routes;
@@ -96,6 +96,7 @@ impl Shared {
             account,
             credentials_version,
             hash_digest: claims.hash_digest,
+            login_name: claims.login_name,
             client: origin.client.address,
             is_change: !method.is_safe(),
         });
@@ -139,6 +140,7 @@ impl Shared {
             expires: signed_on.map_or(latest, |identity| identity.expires.min(latest)),
             authenticated: Some(signed_on.map_or(now, |identity| identity.authenticated.min(now))),
             hash_digest: None,
+            login_name: None,
             active: None,
         }
     }
@@ -204,15 +206,19 @@ async fn create_own_ticket(
         account: login.account,
         credentials_version: login.credentials_version,
     };
+    // A source may have several names for one address, and lock or remove only one of them.
+    let has_login_names = shared.topology()?.feature_level >= FeatureLevel::LOGIN_NAMES;
+    let login_name = basic_user(&headers).filter(|name| has_login_names && *name != login.address);
     let source = shared
         .parts
         .ports
-        .source_login(login.account, origin.client.address)
+        .source_login(login.account, origin.client.address, login_name.clone())
         .await?;
     let mut claims = shared.claims(holder, USER_LIFETIME, signed_on.as_ref());
     if signed_on.is_none() && source.hides_password_changes() {
         claims.authenticated = None;
     }
     claims.hash_digest = source.hash_digest.and_then(|digest| digest[..].try_into().ok());
+    claims.login_name = login_name;
     shared.issue(claims)
 }

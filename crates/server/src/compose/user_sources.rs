@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::account::Account;
+use mailstore::address::Address;
 use replicas::Replicas;
 use sasl::{AuthError, IdentityQuery, IdentitySource, KnownUser, Secret, StoredAccounts};
 use settings::{Settings, USER_LOOKUP_KEYS};
@@ -62,6 +63,10 @@ impl IdentitySource for ClusterSources {
             return Err(AuthError::SourceUnavailable { detail });
         }
         Ok(user)
+    }
+
+    async fn login_names(&self, address: &Address) -> Result<Vec<Address>, AuthError> {
+        self.local.login_names(address).await
     }
 
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {

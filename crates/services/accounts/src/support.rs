@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use async_trait::async_trait;
 use mailstore::account::{Account, Credentials};
+use mailstore::address::Address;
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::domain::DomainError;
@@ -122,15 +123,20 @@ impl SupportAdministration for AccountRouter {
 
 #[async_trait]
 impl SourceLogins for AccountRouter {
-    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
+    async fn source_login(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        login_name: Option<Address>,
+    ) -> Result<SourceLogin, StoreError> {
         match self.check_finalized(FeatureLevel::LOGIN_CHECKS) {
             Err(error) if error == NOT_FINALIZED => return Ok(SourceLogin::default()),
             checked => checked?,
         }
-        self.at_leader(
-            account,
-            |node| async move { node.source_login(account, client).await },
-        )
+        let login_name = &login_name;
+        self.at_leader(account, |node| async move {
+            node.source_login(account, client, login_name.clone()).await
+        })
         .await
     }
 }

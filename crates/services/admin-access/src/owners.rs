@@ -15,7 +15,7 @@ use crate::guard::{Guard, Ports};
 use crate::policy::Authority;
 
 /// A request that a user makes with the ticket of a console.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct TicketUse {
     /// The account.
     pub account: AccountId,
@@ -23,6 +23,8 @@ pub struct TicketUse {
     pub credentials_version: u64,
     /// The digest of the password's hash in the identity source at the login.
     pub hash_digest: Option<[u8; 32]>,
+    /// The name that the user gave with their password, unless it was their address.
+    pub login_name: Option<Address>,
     /// Who presents the ticket.
     pub client: IpAddr,
     /// Whether the request changes anything, so that the identity source is asked too.
@@ -49,8 +51,13 @@ impl Ports {
     ///
     /// # Errors
     /// If the account's group or the source is unavailable.
-    pub async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
-        match self.sources.source_login(account, client).await {
+    pub async fn source_login(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        login_name: Option<Address>,
+    ) -> Result<SourceLogin, StoreError> {
+        match self.sources.source_login(account, client, login_name).await {
             Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => Err(
                 StoreError::unavailable("the identity source cannot confirm the login"),
             ),
@@ -69,8 +76,10 @@ impl Ports {
         let TicketUse {
             account,
             credentials_version,
+            hash_digest,
+            login_name,
             client,
-            ..
+            is_change,
         } = ticket;
         let site = (self.administration)(Agent::Site, Attribution::default());
         let info = match site.account_show(&AccountSelector::Id(account)).await {
@@ -81,7 +90,7 @@ impl Ports {
             Standing::from(&info).check(HeldLogin::Ticket {
                 credentials_version,
                 client,
-                hash_digest: ticket.hash_digest.as_ref().map(|digest| &digest[..]),
+                hash_digest: hash_digest.as_ref().map(|digest| &digest[..]),
                 source,
             })
         };
@@ -89,8 +98,8 @@ impl Ports {
             tracing::info!(%account, %client, ?ending, "refused a ticket whose login has ended");
             return Ok(Err(TicketRefusal::Ended));
         }
-        if ticket.is_change {
-            let source = self.source_login(account, client).await?;
+        if is_change {
+            let source = self.source_login(account, client, login_name).await?;
             if source.is_locked {
                 // A ticket has no record of its own. It would otherwise go on reading, and return when the source lifts its lock.
                 site.session_kick(&AccountSelector::Id(account), None).await?;

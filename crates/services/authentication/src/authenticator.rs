@@ -160,17 +160,22 @@ impl Authenticator {
             let is_refused = match &secret {
                 SecretChange::Password(password) => sasl::is_marker_or_hash(password),
                 SecretChange::Hash(hash) => {
-                    hash != sasl::FROM_SOURCE && PasswordHash::parse_new(hash).is_err()
+                    !hash.starts_with(sasl::FROM_SOURCE) && PasswordHash::parse_new(hash).is_err()
                 }
             };
             if is_refused {
                 return Err(mailstore::Rejection::Secret.into());
             }
             if let (SecretChange::Hash(hash), SecretOwner::Account(account)) = (&secret, owner)
-                && hash.as_str() == sasl::FROM_SOURCE
+                && let Some(name) = hash.strip_prefix(sasl::FROM_SOURCE)
             {
+                let name = match name {
+                    "" => None,
+                    name => Some(sasl::login_name(name).or(Err(mailstore::Rejection::Secret))?),
+                };
+                let name = name.map(|name| self.options.names.qualified(name));
                 let own = self.store.read_account(account, tables::account).await?;
-                return self.provisioner.credentials_from_source(&own).await;
+                return Box::pin(self.provisioner.link_again(own, name)).await;
             }
             let other = match owner {
                 SecretOwner::NewAccount => None,

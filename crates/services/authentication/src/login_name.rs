@@ -1,45 +1,195 @@
 //! Accounts whose owner has another name in the identity source than their address, such as `web12p1`.
 //!
-//! The account stores that name, so that it follows its source without its owner's password: in tickets, app passwords and deliveries.
+//! The account stores such names, so that it follows its source without its owner's password: in tickets, app passwords and deliveries.
 
-use mailstore::StoreError;
-use mailstore::account::{Account, Credentials};
+use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
+use mailstore::support::NOT_FINALIZED;
+use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
-use sasl::{IdentityQuery, KnownUser};
+use sasl::{IdentityQuery, KnownUser, UserProfile};
 use topology::FeatureLevel;
 
 use crate::provisioning::{Provisioner, has_address};
 
 impl Provisioner {
-    /// Repeats a query for an account's address under its login name. The source may have given that name to somebody else, so
-    /// only a user with this address counts.
+    /// Repeats a query for an account's address under its login names, and then under one that the source lists for the address.
+    /// Returns the query that has found the owner, and its answer.
     pub(crate) async fn ask_by_login_name(
         &self,
         query: &IdentityQuery,
         account: &Account,
-    ) -> Result<Option<KnownUser>, StoreError> {
-        let Some(query) = under_login_name(query, account) else {
+    ) -> Result<Option<(IdentityQuery, KnownUser)>, StoreError> {
+        if !sasl::are_at_source(&account.credentials) || !has_address(account, &query.name) {
+            return Ok(None);
+        }
+        let mut first = None;
+        for name in account.credentials.login_names() {
+            let named = under_name(query, name);
+            let Some(known) = self.ask_for_owner(&named, account).await? else {
+                continue;
+            };
+            // Nobody knows under which name an app password was made, so a lock of any name applies to it.
+            if query.is_for_mail() || known.profile.as_ref().is_some_and(is_locked) {
+                return Ok(Some((named, known)));
+            }
+            first.get_or_insert((named, known));
+        }
+        if first.is_some() {
+            return Ok(first);
+        }
+        let Some((name, _)) = self.find_listed(&account.address).await? else {
             return Ok(None);
         };
-        let known = self.ask_by_name(&query, Some(account)).await?;
-        Ok(known.filter(|known| is_owner(known, account)))
+        let named = under_name(query, name);
+        let known = self.ask_for_owner(&named, account).await?;
+        Ok(known.map(|known| (named, known)))
     }
 
-    /// Stores the name with which the owner of a locally led account has given the source's password, if the source would not find them
-    /// otherwise. A failure does not fail the login.
+    /// Looks up the login name with which the owner of an account has got a ticket. Their other names do not stand in for it.
+    pub(crate) async fn ask_for_ticket(
+        &self,
+        name: Address,
+        account: &Account,
+    ) -> Result<Option<KnownUser>, StoreError> {
+        let query = self_service_query(account);
+        let Some(known) = self.ask_by_name(&under_name(&query, name), None).await? else {
+            return Ok(None);
+        };
+        if is_owner(&known, account) {
+            return Ok(Some(known));
+        }
+        // Their address in the source may be an alias of the account, whose own address then finds them too.
+        let by_address = self.ask_by_name(&query, Some(account)).await?;
+        let address = by_address
+            .and_then(|user| user.profile)
+            .map(|profile| profile.address);
+        let is_same = known
+            .profile
+            .as_ref()
+            .is_some_and(|profile| Some(&profile.address) == address.as_ref());
+        Ok(is_same.then_some(known))
+    }
+
+    /// Returns a login name that the source lists for an address, and its user. It is locked only if all are.
+    pub(crate) async fn find_listed(
+        &self,
+        address: &Address,
+    ) -> Result<Option<(Address, UserProfile)>, StoreError> {
+        if self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
+            return Ok(None);
+        }
+        let names = self.identities.login_names(address).await.map_err(|error| {
+            tracing::debug!(%address, %error, "failed to list the login names of an address in the identity source");
+            StoreError::Limit(ReachedLimit::SourceTimeout)
+        })?;
+        let mut locked = None;
+        for name in names {
+            let query = IdentityQuery::for_mail(name);
+            let profile = self
+                .ask_by_name(&query, None)
+                .await?
+                .and_then(|known| known.profile);
+            // An earlier source may have the same name.
+            let Some(profile) = profile.filter(|profile| profile.address == *address) else {
+                continue;
+            };
+            if !is_locked(&profile) {
+                return Ok(Some((query.name, profile)));
+            }
+            locked.get_or_insert((query.name, profile));
+        }
+        Ok(locked)
+    }
+
+    /// Decides about the mail of an account whose address the source does not have. Its login names tell whether the owner has left,
+    /// or only one of the account and the source has been given a new address.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAddress`] if the owner has left, and [`ReachedLimit::OtherOwner`] while that is unclear.
+    pub(crate) async fn check_changed_address(&self, account: &Account) -> Result<(), StoreError> {
+        let is_removed = matches!(account.state, AccountState::Removed { .. });
+        let Some(linked) = account.credentials.linked_address().filter(|_| !is_removed) else {
+            return Err(Rejection::NoSuchAddress.into());
+        };
+        let mut names = account.credentials.login_names();
+        // The name may have changed since the last login, unless the former address is a successor's.
+        if linked != account.address
+            && let Some((name, _)) = self.find_listed(&linked).await?
+            && !self.has_other_holder(&linked, account).await?
+        {
+            names.push(name);
+        }
+        let mut refusal = StoreError::from(Rejection::NoSuchAddress);
+        for name in names {
+            let query = IdentityQuery::for_mail(name);
+            let profile = self
+                .ask_by_name(&query, None)
+                .await?
+                .and_then(|known| known.profile);
+            let Some(profile) = profile.filter(|profile| !profile.conflicts_with(account)) else {
+                continue;
+            };
+            if Address::candidates(profile.address.as_str()).contains(&linked) {
+                tracing::debug!(account = %account.id, %linked, "accepting mail for a renamed account whose identity source has its former address");
+                return Ok(());
+            }
+            // With an account of their own, the user of that name is somebody else.
+            if !self.has_other_holder(&profile.address, account).await? {
+                tracing::warn!(
+                    account = %account.id, address = %account.address, login_name = %query.name, new_address = %profile.address,
+                    "the identity source has another address for an account's login name, so its mail is deferred; for the same \
+                     person run `facteur account rename ADDRESS NEW_ADDRESS`, and otherwise remove the account"
+                );
+                refusal = ReachedLimit::OtherOwner.into();
+            }
+        }
+        Err(refusal)
+    }
+
+    /// Stores the name with which the owner of a locally led account has given the source's password, if the source does not find them
+    /// by the account's address. A failure does not fail the login.
     pub(crate) async fn learn_login_name(&self, account: &Account, name: &Address) {
         let credentials = &account.credentials;
         let has_no_password = *credentials == Credentials::default() || sasl::are_at_source(credentials);
-        let is_new = !has_address(account, name) && credentials.login_name().as_ref() != Some(name);
+        let is_stored = credentials.login_names().contains(name)
+            && credentials.linked_address().as_ref() == Some(&account.address);
         if has_no_password
-            && is_new
+            && !is_stored
+            && !has_address(account, name)
             && self.store.feature_level() >= FeatureLevel::LOGIN_NAMES
             && let Err(error) = Box::pin(self.link(account, name)).await
         {
             tracing::debug!(account = %account.id, %error, "failed to store a login name; the next login tries again");
         }
+    }
+
+    /// Returns the credentials that give an account to its user in the source, under this login name or one that the source lists.
+    ///
+    /// # Errors
+    /// As [`credentials_from_source`](Self::credentials_from_source), and [`Rejection::Secret`] if the name is not its owner's.
+    pub(crate) async fn link_again(
+        &self,
+        mut account: Account,
+        name: Option<Address>,
+    ) -> Result<Credentials, StoreError> {
+        if let Some(name) = &name {
+            if self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
+                return Err(NOT_FINALIZED);
+            }
+            if !self.names_owner(name, &account).await? {
+                return Err(Rejection::Secret.into());
+            }
+        }
+        let name = match name {
+            Some(name) => Some(name),
+            None => self.find_listed(&account.address).await?.map(|(name, _)| name),
+        };
+        if let Some(name) = name {
+            account.credentials = self.credentials_with_name(&account, &name).await?;
+        }
+        self.credentials_from_source(&account).await
     }
 
     /// Returns whether the source's password no longer opens an account, because that was secured and its own password takes precedence.
@@ -61,17 +211,20 @@ impl Provisioner {
     }
 
     async fn link(&self, account: &Account, name: &Address) -> Result<(), StoreError> {
-        // A user with several names would otherwise replace the stored one at each login.
-        let known = self
-            .ask_sources(&self_service_query(account), Some(account))
+        let by_address = self
+            .ask_by_name(&self_service_query(account), Some(account))
             .await?;
-        if known.is_some_and(|known| is_owner(&known, account)) {
+        if by_address.is_some_and(|known| is_owner(&known, account)) {
             return Ok(());
         }
         let linked = Account {
-            credentials: account.credentials.with_login_name(Some(name)),
+            credentials: self.credentials_with_name(account, name).await?,
             ..account.clone()
         };
+        // There is no room for another name.
+        if linked.credentials == account.credentials {
+            return Ok(());
+        }
         // All mail of a linked account would be rejected.
         if self
             .find_recipient(&account.address, Some(&linked))
@@ -88,6 +241,51 @@ impl Provisioner {
         tracing::info!(account = %account.id, login_name = %name, "an account follows its identity source under a login name");
         Ok(())
     }
+
+    async fn has_other_holder(&self, address: &Address, account: &Account) -> Result<bool, StoreError> {
+        let router = self.store.router()?;
+        let holder = Box::pin(router.account_of_address(address)).await?;
+        Ok(holder.is_some_and(|holder| holder != account.id))
+    }
+
+    /// Returns an account's credentials with one more login name, and without those that are no longer its owner's.
+    async fn credentials_with_name(
+        &self,
+        account: &Account,
+        name: &Address,
+    ) -> Result<Credentials, StoreError> {
+        let mut names = Vec::new();
+        for stored in account.credentials.login_names() {
+            if stored == *name || self.names_owner(&stored, account).await? {
+                names.push(stored);
+            }
+        }
+        if !names.contains(name) {
+            names.push(name.clone());
+        }
+        Ok(account.credentials.with_login_names(&account.address, &names))
+    }
+
+    /// Returns whether a name is that of an account's owner. A source may know it only for logins, or deny it self-service.
+    async fn names_owner(&self, name: &Address, account: &Account) -> Result<bool, StoreError> {
+        let for_login = under_name(&self_service_query(account), name.clone());
+        for query in [for_login, IdentityQuery::for_mail(name.clone())] {
+            if self.ask_for_owner(&query, account).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Looks a login name up in the external sources. They may have given it to somebody else, who does not count.
+    async fn ask_for_owner(
+        &self,
+        query: &IdentityQuery,
+        account: &Account,
+    ) -> Result<Option<KnownUser>, StoreError> {
+        let known = self.ask_by_name(query, None).await?;
+        Ok(known.filter(|known| is_owner(known, account)))
+    }
 }
 
 /// Returns the query for the owner of an account who uses self-service.
@@ -99,16 +297,21 @@ pub(crate) fn self_service_query(account: &Account) -> IdentityQuery {
     }
 }
 
-/// Returns the same query under the account's login name, if it has one and the query is for its address.
-pub(crate) fn under_login_name(query: &IdentityQuery, account: &Account) -> Option<IdentityQuery> {
-    let name = account.credentials.login_name()?;
-    has_address(account, &query.name).then(|| IdentityQuery {
+fn under_name(query: &IdentityQuery, name: Address) -> IdentityQuery {
+    IdentityQuery {
         name,
         ..query.clone()
+    }
+}
+
+/// Returns whether a user has the account's address, or its stable ID.
+fn is_owner(known: &KnownUser, account: &Account) -> bool {
+    known.profile.as_ref().is_some_and(|profile| {
+        let is_tied = profile.key.is_some() && profile.key == account.credentials.source_key();
+        is_tied || has_address(account, &profile.address)
     })
 }
 
-fn is_owner(known: &KnownUser, account: &Account) -> bool {
-    let profile = known.profile.as_ref();
-    profile.is_some_and(|profile| has_address(account, &profile.address))
+fn is_locked(profile: &UserProfile) -> bool {
+    profile.restrictions.locked_by.is_some()
 }

@@ -51,14 +51,17 @@ impl Provisioner {
         }
     }
 
-    /// Looks a user up under the query's name, and then under the login name that their account has stored.
+    /// Looks a user up under the query's name, and then under the login names of their account.
     pub(crate) async fn ask_sources(
         &self,
         query: &IdentityQuery,
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, StoreError> {
         match (self.ask_by_name(query, account).await?, account) {
-            (None, Some(account)) => self.ask_by_login_name(query, account).await,
+            (None, Some(account)) => {
+                let found = Box::pin(self.ask_by_login_name(query, account)).await?;
+                Ok(found.map(|(_, known)| known))
+            }
             (known, _) => Ok(known),
         }
     }
@@ -108,6 +111,8 @@ impl Provisioner {
         let found = self.find_recipient(&profile.address, None).await?;
         let credentials = if found.is_some_and(|found| found.address == profile.address) {
             sasl::credentials_at_source()
+        } else if let Some((name, _)) = Box::pin(self.find_listed(&profile.address)).await? {
+            sasl::credentials_at_source().with_login_names(&profile.address, &[name])
         } else {
             let address = &profile.address;
             tracing::info!(%address, "the identity source does not find the user by their mail address");
@@ -158,7 +163,7 @@ impl Provisioner {
         {
             return Err(Rejection::AddressTaken.into());
         }
-        Ok(Credentials::at_source(key.as_ref()).with_login_name(account.credentials.login_name().as_ref()))
+        Ok(account.credentials.with_source_key(key.as_ref()))
     }
 
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
@@ -364,7 +369,8 @@ impl Provisioner {
     /// unreachable.
     ///
     /// # Errors
-    /// [`Rejection::NoSuchAddress`] if they were removed, and a temporary error if another user has their address now.
+    /// [`Rejection::NoSuchAddress`] if they were removed, and a temporary error if another user has their address now, or
+    /// their login name has another address.
     pub fn check_owner(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
@@ -391,7 +397,9 @@ impl Provisioner {
             None if key.is_some() => self.find_by_alias(account).await?,
             None => None,
         };
-        let profile = found.ok_or(Rejection::NoSuchAddress)?;
+        let Some(profile) = found else {
+            return Box::pin(self.check_changed_address(account)).await;
+        };
         if profile.conflicts_with(account) && has_address(account, &profile.address) {
             return Err(report_other_owner(account));
         }
@@ -427,7 +435,10 @@ impl Provisioner {
         Box::pin(async move {
             let profile = match self.find_recipient(address, None).await {
                 Ok(Some(profile)) => profile,
-                Ok(None) => return Ok(None),
+                Ok(None) => match Box::pin(self.find_listed(address)).await? {
+                    Some((_, profile)) => profile,
+                    None => return Ok(None),
+                },
                 Err(error) => {
                     return Box::pin(self.provision_shared(address))
                         .await?

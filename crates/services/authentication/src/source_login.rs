@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use account_store::tables;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use mailstore::address::Address;
 use mailstore::login::Protocols;
 use mailstore::standing::SourceLogin;
 use mailstore::{AccountId, StoreError};
@@ -12,9 +13,11 @@ use sasl::PasswordLocation;
 
 use crate::authenticator::Authenticator;
 use crate::login_name::self_service_query;
+use crate::provisioning::has_address;
 
 impl Authenticator {
     /// Returns what the sources say about the owner of a locally led account, who uses self-service from this address.
+    /// `login_name` is the name that they have given with their password.
     ///
     /// # Errors
     /// If the source or storage is unavailable.
@@ -22,18 +25,27 @@ impl Authenticator {
         &self,
         account: AccountId,
         client: IpAddr,
+        login_name: Option<Address>,
     ) -> BoxFuture<'_, Result<SourceLogin, StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
+            let name = login_name
+                .map(|name| self.options.names.qualified(name))
+                .filter(|name| sasl::are_at_source(&account.credentials) && !has_address(&account, name));
+            let is_linked = name.is_some() || account.credentials.linked_address().is_some();
             let query = self_service_query(&account);
-            let (profile, password_at) = match self
-                .provisioner
-                .look_up_in_sources(&query, Some(&account))
-                .await?
-            {
+            let known = match name {
+                Some(name) => self.provisioner.ask_for_ticket(name, &account).await?,
+                None => {
+                    self.provisioner
+                        .look_up_in_sources(&query, Some(&account))
+                        .await?
+                }
+            };
+            let (profile, password_at) = match known {
                 Some(known) if known.profile.is_none() => return Ok(SourceLogin::default()),
                 Some(known) => (known.profile, known.password_at),
-                None if account.credentials.login_name().is_some() => (None, PasswordLocation::Source),
+                None if is_linked => (None, PasswordLocation::Source),
                 // Until the account has learnt the user's login name, the source may know their address only for mail.
                 None if sasl::are_at_source(&account.credentials) => {
                     let recipient = self.provisioner.find_recipient(&account.address, Some(&account));

@@ -9,6 +9,7 @@ use account_store::tables;
 use async_trait::async_trait;
 use delivery::AccessNotice;
 use mailstore::account::Credentials;
+use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
@@ -164,8 +165,13 @@ impl NodeSupport for Node {
         authentication::count_failed_login(&self.store, account, item).await
     }
 
-    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError> {
-        self.authenticator.source_login(account, client).await
+    async fn source_login(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        login_name: Option<Address>,
+    ) -> Result<SourceLogin, StoreError> {
+        self.authenticator.source_login(account, client, login_name).await
     }
 }
 

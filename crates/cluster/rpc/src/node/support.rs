@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use mailstore::address::Address;
 use mailstore::command::Command;
 use mailstore::ports::NodeSupport;
 use mailstore::reply::Restored;
@@ -41,8 +42,8 @@ calls! {
         = support::RECORD_REFUSAL(RecordRefusalRequest { account, sender, reason }) for Delivery via requests;
     fn record_failed_login(account: AccountId, item: HistoryItem) -> ()
         = support::RECORD_FAILED_LOGIN(RecordFailedLoginRequest { account, item as Required }) for AuditedAdmin via requests;
-    fn source_login(account: AccountId, client: IpAddr) -> SourceLogin
-        = support::SOURCE_LOGIN(SourceLoginRequest { account, client }) for AuditedAdmin via slow;
+    fn source_login(account: AccountId, client: IpAddr, login_name: Option<Address>) -> SourceLogin
+        = support::SOURCE_LOGIN(SourceLoginRequest { account, client, login_name }) for AuditedAdmin via slow;
 }
 
 messages! {

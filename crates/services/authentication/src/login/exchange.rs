@@ -28,7 +28,6 @@ use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
 use crate::login_account::LoginAccount;
-use crate::login_name::under_login_name;
 use crate::provisioning::has_address;
 
 /// An authenticated user whom their source admits, and their account if this node leads it.
@@ -254,10 +253,11 @@ impl LoginExchange {
         let mut query = identity_query(&self.request, &check.name);
         // The password must be checked under the name by which the user was found.
         if let Some(LoginAccount { account, .. }) = &self.found
-            && let Some(renamed) = under_login_name(&query, account)
+            && account.credentials.linked_address().is_some()
             && provisioner.ask_by_name(&query, Some(account)).await?.is_none()
+            && let Some((named, _)) = Box::pin(provisioner.ask_by_login_name(&query, account)).await?
         {
-            query = renamed;
+            query = named;
         }
         let matches = provisioner.identities.check(&query, &check.password).await;
         let matches = matches.map_err(|error| {

@@ -172,6 +172,7 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         // These follow from the mailboxes, the domain or the identity source.
         mailboxes: _,
         source_key: _,
+        login_names: _,
         domain_policy: _,
         is_suspended_by_domain: _,
         unsettled_address: _,

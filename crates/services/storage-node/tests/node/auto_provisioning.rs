@@ -1,6 +1,8 @@
 //! Auto-provisioning: accounts are created on first use for users known to an external identity source. Tested on one
 //! node, and on three, where names and accounts have different leaders.
 
+mod login_names;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -74,6 +76,10 @@ impl IdentitySource for FakeSource {
             password_at: verifiers.map_or(PasswordLocation::Source, PasswordLocation::Local),
             profile: Some(profile),
         }))
+    }
+
+    async fn login_names(&self, _: &Address) -> Result<Vec<Address>, AuthError> {
+        Ok(Vec::new())
     }
 
     async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {

@@ -206,7 +206,9 @@ impl Held {
         let Ok(SaslOutcome::Success { login, .. }) = outcome else {
             unreachable!("{event:?}, {kind:?}: no login");
         };
-        let source = ports(world).source_login(login.account, client_of(kind)).await;
+        let source = ports(world)
+            .source_login(login.account, client_of(kind), None)
+            .await;
         let digest = source.expect("an answer").hash_digest;
         Self {
             event,
@@ -226,6 +228,7 @@ impl Held {
             account: self.login.account,
             credentials_version: self.login.credentials_version,
             hash_digest: self.hash_digest,
+            login_name: None,
             client: client_of(self.kind),
             is_change,
         }
@@ -547,7 +550,9 @@ async fn unreachable_source_defers_the_changes_of_a_ticket_and_ends_nothing() {
     assert_eq!(is_admitted(true).await, Ok(true));
 
     let hides_changes = async || {
-        let answer = ports.source_login(held.login.account, client_of(held.kind)).await;
+        let answer = ports
+            .source_login(held.login.account, client_of(held.kind), None)
+            .await;
         answer.expect("an answer").hides_password_changes()
     };
     assert!(!hides_changes().await);

@@ -94,6 +94,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
             used: Some(Timestamp(6)),
         }],
         source_key: None,
+        login_names: [address("web12p1")].into(),
         unsettled_address: None,
         domain_policy: Default::default(),
         is_suspended_by_domain: state == AccountState::Suspended,
