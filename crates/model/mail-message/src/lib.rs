@@ -40,6 +40,7 @@ pub use mime::part::{PartKind, TransferEncoding};
 pub use span::Span;
 pub use summary::{
     FORMAT_VERSION, PartRef, Parts, Section, SortKeys, Summary, SummaryRef, ThreadKeys, decoded_structure,
+    is_listing_field,
 };
 pub use text::stream::TextDecoder;
 pub use text::transfer::TransferDecoder;

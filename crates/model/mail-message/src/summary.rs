@@ -5,6 +5,7 @@ mod layout;
 mod parts;
 mod rev2;
 mod section;
+mod slim;
 mod structure;
 mod view;
 
@@ -12,6 +13,7 @@ pub use layout::FORMAT_VERSION;
 pub use parts::{PartRef, Parts};
 pub(crate) use parts::{node_names, subtree_ends};
 pub use section::Section;
+pub use slim::is_listing_field;
 pub(crate) use structure::Values;
 pub use structure::decoded_structure;
 pub use view::{SortKeys, SummaryRef, ThreadKeys};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 0   u8   format version
-//! 1   u8   flags: 1 header inline, 2 sent date present, 4 another structure for IMAP4rev2
+//! 1   u8   flags: 1 header inline, 2 sent date present, 4 another structure for IMAP4rev2, 8 listing fields in place of the header
 //! 2   i16  zone of the sent date in minutes
 //! 4   i64  sent date in unix seconds
 //! 12  u32  length of each section, in the order of `Slot`
@@ -22,6 +22,7 @@ pub const FORMAT_VERSION: u8 = 1;
 pub(super) const FLAG_HEADER_INLINE: u8 = 1;
 pub(super) const FLAG_SENT_DATE: u8 = 2;
 pub(super) const FLAG_REV2: u8 = 4;
+pub(super) const FLAG_LISTING_FIELDS: u8 = 8;
 
 /// A section of the stored form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

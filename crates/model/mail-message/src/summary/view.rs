@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::layout::{FLAG_HEADER_INLINE, FLAG_REV2, FLAG_SENT_DATE, Head, List, SLOTS, Slot, read};
+use super::layout::{
+    FLAG_HEADER_INLINE, FLAG_LISTING_FIELDS, FLAG_REV2, FLAG_SENT_DATE, Head, List, SLOTS, Slot, read,
+};
 use super::parts::{PartRef, Parts};
 use super::rev2::{self, Structure};
 use super::section::Section;
@@ -17,7 +19,7 @@ use crate::text::casemap::Casemap;
 #[derive(Debug, Clone, Copy)]
 pub struct SummaryRef<'a> {
     bytes: &'a [u8],
-    head: Head,
+    pub(super) head: Head,
     ends: [u32; SLOTS + 1],
     /// The IMAP4rev2 structure, if selected and different.
     structure: Option<Structure<'a>>,
@@ -146,10 +148,16 @@ impl<'a> SummaryRef<'a> {
     }
 
     /// Returns the message's header block if it is at most
-    /// [`crate::limits::HEADER_INLINE_BYTES_MAX`] long; else it is to be read from the message, from
+    /// [`crate::limits::HEADER_INLINE_BYTES_MAX`] long and the summary is not [slim](Self::slim); else it is to be read from the message, from
     /// the range of `section(&[], Section::Header)`.
     pub fn header(&self) -> Option<&'a [u8]> {
         (self.head.flags & FLAG_HEADER_INLINE != 0).then(|| self.slot(Slot::Header))
+    }
+
+    /// Returns a header block that has at least the message's [listing fields](crate::is_listing_field), unless those are to be
+    /// read from the message. It may lack any other field.
+    pub fn listing_fields(&self) -> Option<&'a [u8]> {
+        (self.head.flags & (FLAG_HEADER_INLINE | FLAG_LISTING_FIELDS) != 0).then(|| self.slot(Slot::Header))
     }
 
     /// Returns the preview text, plain and on one line (RFC 8970 §3.1); may be empty.
@@ -221,7 +229,10 @@ impl<'a> SummaryRef<'a> {
     }
 
     fn slot(&self, slot: Slot) -> &'a [u8] {
-        let at = slot as usize;
+        self.slot_at(slot as usize)
+    }
+
+    pub(super) fn slot_at(&self, at: usize) -> &'a [u8] {
         let bounds = self.ends.get(at).zip(self.ends.get(at + 1));
         bounds
             .and_then(|(start, end)| self.bytes.get(index(*start)..index(*end)))
