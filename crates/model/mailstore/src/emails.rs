@@ -168,6 +168,8 @@ pub struct Selection {
     pub threads: Vec<ThreadId>,
     /// Whether they have their summaries.
     pub has_summaries: bool,
+    /// Whether slim summaries will do, which have only the header fields that clients list. An older node sends whole ones.
+    pub accepts_slim: bool,
     /// Whether they also have the sizes of their parts.
     pub has_part_sizes: bool,
     /// Whether an Email counts whose content is only retained after its removal. Its copy is then the expunged one.

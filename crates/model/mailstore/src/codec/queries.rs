@@ -37,7 +37,7 @@ impl TryFrom<proto::MailboxRef> for MailboxRef {
 
 messages! {
     MailboxSummary => MailboxGlance { mailbox as Required, first_unseen };
-    MessageParts => MessageParts { summary, permit => ticket, uidl };
+    MessageParts => MessageParts { summary, permit => ticket, uidl, accepts_slim };
     FetchedMessage => MessageAnswer { record as Required, summary, permit => ticket, uidl as Optional };
     ContentRange => ContentRange { uid, offset, length };
     ContentChunk => ContentChunk { range, bytes, last, missing, unpacked_size };

@@ -145,7 +145,7 @@ proptest! {
         check(&ranges, |ranges| encode_content_ranges(ranges), decode_content_ranges);
         let chunk = query::ContentChunk { range, bytes, last, missing, unpacked_size: last.then_some(range) };
         check(&chunk, encode_content_chunk, decode_content_chunk);
-        let parts = query::MessageParts { summary, permit, uidl: wants_uidl };
+        let parts = query::MessageParts { summary, permit, uidl: wants_uidl, accepts_slim: !permit };
         check(&parts, encode_message_parts, decode_message_parts);
     }
 

@@ -16,6 +16,7 @@ const PARTS: MessageParts = MessageParts {
     summary: false,
     permit: true,
     uidl: false,
+    accepts_slim: false,
 };
 
 /// Returns the leader's permit for the first message of INBOX.

@@ -314,7 +314,9 @@ async fn write_message(
     let mut writer = write_head(connection, job, message)?;
     let summary = message.summary;
     for (item, piece) in job.plan.sections.iter().zip(pieces) {
-        let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
+        let header = summary
+            .and_then(|summary| summary.listing_fields())
+            .unwrap_or_default();
         match piece {
             Piece::Absent => writer.no_body(connection.out(), write::body_name(&item.label)),
             Piece::Empty => writer.body(connection.out(), write::body_name(&item.label), 0),

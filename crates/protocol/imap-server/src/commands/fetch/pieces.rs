@@ -132,7 +132,12 @@ fn piece(item: &SectionItem, summary: SummaryRef<'_>) -> Piece {
         return decoded(item, span, summary);
     }
     let own_header = item.path.is_empty() && item.part == Section::Header;
-    if own_header && summary.header().is_some() {
+    let inline = if item.needs_whole_header() {
+        summary.header()
+    } else {
+        summary.listing_fields()
+    };
+    if own_header && inline.is_some() {
         return Piece::Inline;
     }
     let wanted = match &item.fields {

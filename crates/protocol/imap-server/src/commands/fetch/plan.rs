@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use imap_wire::types::{FetchItem, Partial, Section, SectionText};
-use mail_message::{FieldSelection, Section as Part};
+use mail_message::{FieldSelection, Section as Part, is_listing_field};
 use mailstore::query::MessageParts;
 
 /// Maximum number of slices of decoded parts per command. Each may require reading the part from its start.
@@ -98,6 +98,7 @@ impl Plan {
             summary: self.needs_summary(),
             permit: !self.sections.is_empty(),
             uidl: false,
+            accepts_slim: !self.sections.iter().any(SectionItem::needs_whole_header),
         }
     }
 
@@ -193,6 +194,15 @@ impl Plan {
 }
 
 impl SectionItem {
+    /// Returns whether it is, or selects from, the message's own header, and may include a field that slim summaries lack.
+    pub(crate) fn needs_whole_header(&self) -> bool {
+        let has_only_listing_fields = self.fields.as_ref().is_some_and(|fields| {
+            fields.selection == FieldSelection::Listed
+                && fields.names.iter().all(|name| is_listing_field(name))
+        });
+        self.path.is_empty() && self.part == Part::Header && !has_only_listing_fields
+    }
+
     fn new(section: &Section, partial: Option<Partial>) -> Self {
         let (part, fields) = match &section.text {
             None => (Part::Whole, None),

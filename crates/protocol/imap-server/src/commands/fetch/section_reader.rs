@@ -33,7 +33,7 @@ impl SectionReader {
         let parts = MessageParts {
             summary: plan.needs_summary(),
             permit: true,
-            uidl: false,
+            ..MessageParts::default()
         };
         let mut batches = store.messages(mailbox, &UidSet::range(uid, uid), parts).await?;
         let batch = batches.next().await.transpose()?.unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mail_message::email::BodyPart;
-use mail_message::{Span, SummaryRef, TextDecoder};
+use mail_message::{Span, SummaryRef, TextDecoder, is_listing_field};
 use mailstore::emails::Email;
 use serde_json::{Map, Value, json};
 
@@ -134,6 +134,15 @@ impl Wanted {
             .any(|property| !METADATA.contains(&property.name.as_str()) && property.name != "hasAttachment")
     }
 
+    /// Returns whether slim summaries have every header field that it asks for.
+    pub(super) fn accepts_slim(&self) -> bool {
+        let is_listed = |property: &Property| match &property.header {
+            Some(header) => is_listing_field(header.field.as_bytes()),
+            None => property.name != "headers",
+        };
+        self.of_email.iter().all(is_listed) && (!self.has_parts() || self.of_part.iter().all(is_listed))
+    }
+
     pub(super) fn needs_part_sizes(&self) -> bool {
         self.has_parts() && self.of_part.iter().any(|property| property.name == "size")
     }
@@ -142,7 +151,12 @@ impl Wanted {
     pub(super) fn spans(&self, summary: &SummaryRef<'_>, root: &BodyPart) -> Vec<Span> {
         let has_fields = |list: &[Property]| header_scans(list) > 0;
         let of_parts = self.has_parts() && has_fields(&self.of_part);
-        let mut spans: Vec<_> = ((of_parts || has_fields(&self.of_email)) && summary.header().is_none())
+        let inline = if self.accepts_slim() {
+            summary.listing_fields()
+        } else {
+            summary.header()
+        };
+        let mut spans: Vec<_> = ((of_parts || has_fields(&self.of_email)) && inline.is_none())
             .then_some(root.header)
             .into_iter()
             .collect();
@@ -354,12 +368,14 @@ impl Described<'_> {
     }
 
     fn header_of(&self, part: &BodyPart) -> &[u8] {
+        // The message's own header has been read if its summary lacks a wanted field.
+        let read = self.bytes(part.header);
         let inline = self
             .summary
             .as_ref()
-            .and_then(|(summary, _)| summary.header())
-            .filter(|_| part.index == 0);
-        inline.unwrap_or_else(|| self.bytes(part.header))
+            .and_then(|(summary, _)| summary.listing_fields())
+            .filter(|_| part.index == 0 && read.is_empty());
+        inline.unwrap_or(read)
     }
 
     fn simple(&self, property: &Property) -> Value {

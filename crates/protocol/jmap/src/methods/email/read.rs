@@ -50,6 +50,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
         let selection = Selection {
             emails: batch.to_vec(),
             has_summaries: wanted.needs_summary(),
+            accepts_slim: wanted.accepts_slim(),
             has_part_sizes: wanted.needs_part_sizes(),
             ..Selection::default()
         };
