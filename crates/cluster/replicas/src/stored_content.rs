@@ -49,7 +49,9 @@ use crate::pool::Pool;
 pub(crate) use repair::FetchFailure;
 
 pub use encryption::{body_blob_ids, decrypt_body};
-pub use pages::{PAGE_MESSAGES, PageHits, PageId, SummaryReader};
+pub use pages::{
+    GroupPages, PAGE_FANOUT, PAGE_LEVELS, PAGE_MESSAGES, PageHits, PageId, SummaryForm, SummaryReader,
+};
 pub use peers::{ContentPeer, ContentPlacement, ContentPush, Followers};
 pub use progress::BackgroundJob;
 pub use read::Purpose;
@@ -308,11 +310,7 @@ impl Content for StoredContent {
     }
 
     fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader {
-        SummaryReader {
-            content: self.clone(),
-            group,
-            purpose,
-        }
+        SummaryReader::new(self.clone(), group, purpose)
     }
 
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {

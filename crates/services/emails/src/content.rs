@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{ContentReader, GroupContent, Listed, ScanKind};
+use account_store::{ContentReader, GroupContent, Listed, ScanKind, SummaryForm};
 use bytes::Bytes;
 use lru::LruCache;
 use mail_message::email::BodyPart;
@@ -170,7 +170,8 @@ impl EmailService {
         let copies = emails.iter().filter_map(|email| email.copies.first());
         let listed = self.listed(account, copies.map(|copy| (copy.mailbox, copy.uid)).collect());
         let (ids, listed): (Vec<_>, Vec<_>) = listed.await?.into_iter().unzip();
-        let summaries = self.summaries(account, &listed).await?;
+        let form = SummaryForm::slim_if(selection.accepts_slim);
+        let summaries = self.summaries(account, &listed, form).await?;
         let found: HashMap<_, _> = ids.into_iter().zip(listed.into_iter().zip(summaries)).collect();
         for email in emails {
             let Some((message, summary)) = found.get(&email.id) else {
@@ -186,7 +187,12 @@ impl EmailService {
         Ok(())
     }
 
-    async fn summaries(&self, account: AccountId, messages: &[Listed]) -> Result<Vec<Bytes>, StoreError> {
+    async fn summaries(
+        &self,
+        account: AccountId,
+        messages: &[Listed],
+        form: SummaryForm,
+    ) -> Result<Vec<Bytes>, StoreError> {
         let owner = (self.store.group_of(account), account);
         let read = |kind, summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
             let wanted = messages.to_vec();
@@ -198,7 +204,9 @@ impl EmailService {
                     .into_iter()
                     .collect::<Result<Vec<_>, _>>()
             };
-            self.store.scan(owner, kind, messages.to_vec(), step).all()
+            self.store
+                .scan_in_form(owner, kind, form, messages.to_vec(), step)
+                .all()
         };
         let steps = match read(ScanKind::Listing, GroupContent::current_summary).await {
             // Only a search tells a lost body from one that cannot be read now.

@@ -175,7 +175,7 @@ impl MessageKeys for SortKeyTable {
         let has_texts = self.form.keys.iter().any(|key| *key != SortKey::Date);
         let folded = match casemap {
             Casemap::Ascii if has_texts => {
-                Some(content.with_header(|header| HeaderKeys::of(header, casemap))?)
+                Some(content.with_listing_fields(|header| HeaderKeys::of(header, casemap))?)
             }
             Casemap::Ascii | Casemap::Unicode => None,
         };

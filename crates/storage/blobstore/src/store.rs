@@ -76,6 +76,8 @@ pub struct BlobInfo {
     pub touched: UnixSeconds,
     /// The version of its summary, if it has one.
     pub summary: Option<SummaryVersion>,
+    /// The size of that summary's record, or zero.
+    pub summary_bytes: u64,
     /// Whether it is known to be corrupt.
     pub corrupt: bool,
 }
@@ -268,6 +270,7 @@ impl BlobStore {
             len: state.len,
             touched: state.touched,
             summary: state.summary.map(|(version, _)| version),
+            summary_bytes: state.summary.map_or(0, |(_, location)| u64::from(location.len)),
             corrupt: state.corrupt,
         });
         Ok(blobs.collect())

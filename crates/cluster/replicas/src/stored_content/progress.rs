@@ -22,6 +22,8 @@ pub enum BackgroundJob {
     Scrub = 3,
     /// The verification of all snapshots.
     SnapshotScrub = 4,
+    /// The filling of pages of summaries.
+    PageFill = 5,
 }
 
 impl BackgroundJob {

@@ -12,7 +12,7 @@ use mailstore::ports::content::COMPRESSED_BYTES_MIN;
 use mailstore::{BlobId, GroupId, StoreError};
 
 use super::read_counts::ReadKind;
-use super::{SUMMARY_VERSION, StoredContent, store_blob, store_error, store_group};
+use super::{SUMMARY_VERSION, StoredContent, SummaryForm, store_blob, store_error, store_group};
 
 /// The version of a placeholder summary, which is computed on first read.
 pub(super) const SUMMARY_PENDING: SummaryVersion = SummaryVersion(0);
@@ -30,7 +30,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    pub(super) fn is_served_by(self, summary: &Summary) -> bool {
+    fn is_served_by(self, summary: &Summary) -> bool {
         summary.version == SUMMARY_VERSION || (self == Self::Search && is_searchable(summary))
     }
 }
@@ -125,7 +125,11 @@ impl StoredContent {
         blob: BlobId,
         purpose: Purpose,
     ) -> Result<Summary, StoreError> {
-        if let Some(bytes) = self.inner.summaries.get(store_group(group), store_blob(blob)) {
+        if let Some(bytes) =
+            self.inner
+                .summaries
+                .get(store_group(group), store_blob(blob), SummaryForm::Whole)
+        {
             return Ok(Summary {
                 version: SUMMARY_VERSION,
                 bytes,
@@ -136,11 +140,14 @@ impl StoredContent {
     }
 
     /// Keeps a summary in memory, if it is of the current version.
-    pub(super) fn cache_summary(&self, group: GroupId, blob: BlobId, summary: &Summary) {
+    fn cache_summary(&self, group: GroupId, blob: BlobId, summary: &Summary) {
         if summary.version == SUMMARY_VERSION {
-            self.inner
-                .summaries
-                .put(store_group(group), store_blob(blob), &summary.bytes);
+            self.inner.summaries.put(
+                store_group(group),
+                store_blob(blob),
+                SummaryForm::Whole,
+                &summary.bytes,
+            );
         }
     }
 

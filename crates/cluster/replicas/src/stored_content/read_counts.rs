@@ -23,6 +23,8 @@ pub struct ReadCounts {
     body: Total,
     summary: Total,
     page: Total,
+    /// The reads of any kind that have waited for the disk, and those waits.
+    disk: Total,
     page_hits: AtomicU64,
     pub(super) pacer: DiskPacer,
 }
@@ -31,6 +33,14 @@ pub struct ReadCounts {
 struct Total {
     reads: AtomicU64,
     nanoseconds: AtomicU64,
+}
+
+impl Total {
+    fn add(&self, time: Duration) {
+        let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        self.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
+    }
 }
 
 impl ReadCounts {
@@ -44,19 +54,29 @@ impl ReadCounts {
         Duration::from_nanos(self.total(kind).nanoseconds.load(Ordering::Relaxed))
     }
 
+    /// Returns the number of reads that have waited for the disk. Those that the kernel's cache or the index has answered do not count.
+    pub fn disk_reads(&self) -> u64 {
+        self.disk.reads.load(Ordering::Relaxed)
+    }
+
+    /// Returns how long they have waited, without the time for decrypting and decompressing.
+    pub fn disk_time(&self) -> Duration {
+        Duration::from_nanos(self.disk.nanoseconds.load(Ordering::Relaxed))
+    }
+
     /// Returns the number of summaries that were found in pages.
     pub fn page_hits(&self) -> u64 {
         self.page_hits.load(Ordering::Relaxed)
     }
 
     pub(super) fn measure<T>(&self, kind: ReadKind, read: impl FnOnce() -> T) -> T {
-        let total = self.total(kind);
         let began = Instant::now();
         let (result, waited) = disk::with_io_time(read);
         self.pacer.note_read(waited);
-        let nanoseconds = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        total.reads.fetch_add(1, Ordering::Relaxed);
-        total.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
+        self.total(kind).add(began.elapsed());
+        if !waited.is_zero() {
+            self.disk.add(waited);
+        }
         result
     }
 

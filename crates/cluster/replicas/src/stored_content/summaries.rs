@@ -7,10 +7,12 @@ use blobstore::{BlobId, GroupId};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::SummaryForm;
+
 /// Approximate per-entry overhead in bytes.
 const ENTRY_BYTES: usize = 256;
 
-type Summaries = HashMap<(GroupId, BlobId), Bytes>;
+type Summaries = HashMap<(GroupId, BlobId, SummaryForm), Bytes>;
 
 /// A size-bounded summary cache.
 ///
@@ -37,20 +39,20 @@ impl SummaryCache {
     }
 
     /// Returns a blob's cached summary.
-    pub(super) fn get(&self, group: GroupId, blob: BlobId) -> Option<Bytes> {
-        let key = (group, blob);
+    pub(super) fn get(&self, group: GroupId, blob: BlobId, form: SummaryForm) -> Option<Bytes> {
+        let key = (group, blob, form);
         let generations = self.generations.read();
         if let Some(summary) = generations.newer.get(&key) {
             return Some(summary.clone());
         }
         let summary = generations.older.get(&key)?.clone();
         drop(generations);
-        self.put(group, blob, &summary);
+        self.put(group, blob, form, &summary);
         Some(summary)
     }
 
     /// Caches a blob's summary.
-    pub(super) fn put(&self, group: GroupId, blob: BlobId, summary: &Bytes) {
+    pub(super) fn put(&self, group: GroupId, blob: BlobId, form: SummaryForm, summary: &Bytes) {
         let bytes = summary.len() + ENTRY_BYTES;
         let capacity = self.bytes_max / 2;
         if bytes > capacity {
@@ -63,7 +65,11 @@ impl SummaryCache {
             evicted = std::mem::replace(&mut generations.older, newer);
             generations.newer_bytes = 0;
         }
-        if generations.newer.insert((group, blob), summary.clone()).is_none() {
+        if generations
+            .newer
+            .insert((group, blob, form), summary.clone())
+            .is_none()
+        {
             generations.newer_bytes += bytes;
         }
         // Freeing many summaries is slow, so release the lock first.
@@ -77,6 +83,7 @@ mod tests {
     use super::*;
 
     const GROUP: GroupId = GroupId(1);
+    const SLIM: SummaryForm = SummaryForm::Slim;
 
     fn blob(number: u8) -> BlobId {
         BlobId([number; 32])
@@ -88,21 +95,26 @@ mod tests {
         // Capacity for four in each generation.
         let cache = SummaryCache::new(8 * (100 + ENTRY_BYTES));
         for number in 0..40 {
-            cache.put(GROUP, blob(number), &summary);
-            assert_eq!(cache.get(GROUP, blob(0)), Some(summary.clone()), "{number}");
+            cache.put(GROUP, blob(number), SLIM, &summary);
+            assert_eq!(cache.get(GROUP, blob(0), SLIM), Some(summary.clone()), "{number}");
         }
-        let persisted = (0..40).filter(|number| cache.get(GROUP, blob(*number)).is_some());
+        let persisted = (0..40).filter(|number| cache.get(GROUP, blob(*number), SLIM).is_some());
         assert!((4..=8).contains(&persisted.count()));
-        assert_eq!(cache.get(GROUP, blob(20)), None);
-        assert_eq!(cache.get(GroupId(2), blob(0)), None, "of another group");
+        assert_eq!(cache.get(GROUP, blob(20), SLIM), None);
+        assert_eq!(cache.get(GroupId(2), blob(0), SLIM), None, "of another group");
+        assert_eq!(
+            cache.get(GROUP, blob(0), SummaryForm::Whole),
+            None,
+            "of another form"
+        );
     }
 
     #[test]
     fn oversized_summary_evicts_nothing() {
         let cache = SummaryCache::new(2 * (100 + ENTRY_BYTES));
-        cache.put(GROUP, blob(1), &Bytes::from(vec![7; 100]));
-        cache.put(GROUP, blob(2), &Bytes::from(vec![7; 101]));
-        assert!(cache.get(GROUP, blob(1)).is_some());
-        assert!(cache.get(GROUP, blob(2)).is_none());
+        cache.put(GROUP, blob(1), SLIM, &Bytes::from(vec![7; 100]));
+        cache.put(GROUP, blob(2), SLIM, &Bytes::from(vec![7; 101]));
+        assert!(cache.get(GROUP, blob(1), SLIM).is_some());
+        assert!(cache.get(GROUP, blob(2), SLIM).is_none());
     }
 }

@@ -1,167 +1,122 @@
 //! Loads the next summaries of a scan: first from pages, and then one by one but concurrently.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mailstore::{BlobId, StoreError};
-use replicas::{PAGE_MESSAGES, PageId, VersionedSummary};
+use replicas::{PAGE_LEVELS, PAGE_MESSAGES, PageId, SummaryForm, VersionedSummary};
 
-use super::{FEW_MESSAGES, Listed, Loaded, Plan, ScanKind};
+use super::placement::{Placement, at_level, place};
+use super::{FEW_MESSAGES, Listed, Loaded, Plan, STEP_MESSAGES, ScanKind};
 
 /// A load looks at the pages of about this many messages, and reads those together.
-const MESSAGES: usize = 4 * PAGE_MESSAGES;
-/// How often a page is widened for a mailbox that has lost most of its messages. The widest has 32,768 UIDs.
-const WIDENINGS: usize = 3;
+const MESSAGES: usize = 2 * PAGE_MESSAGES;
 /// A load ends with the page in which it has this many single reads, so that a client on a slow disk sees progress.
-const MISSES: usize = PAGE_MESSAGES / 2;
+const MISSES: usize = 32;
 /// It also ends when the single reads have this size. A summary grows with the message's parts and addresses.
 const MISSED_BYTES: usize = 4 * 1024 * 1024;
 
-/// The wanted messages of one page.
-struct Row {
-    page: PageId,
-    messages: Vec<(BlobId, Option<VersionedSummary>)>,
-    /// How many of them are too large for the page.
-    omitted: usize,
-    /// Whether the page had any of them.
-    has_page: bool,
-    /// Whether later UIDs are known to exist, so that no message will join these.
-    is_closed: bool,
+/// The messages that one load looks at.
+struct Window<'a> {
+    messages: &'a [Listed],
+    /// One for each message.
+    summaries: Vec<Option<VersionedSummary>>,
+    /// How many of them are too large for each page that was read.
+    omitted: BTreeMap<PageId, usize>,
 }
 
-impl Row {
-    fn misses(&self) -> impl Iterator<Item = BlobId> {
-        let misses = self.messages.iter().filter(|(_, summary)| summary.is_none());
-        misses.map(|(blob, _)| *blob)
+impl Window<'_> {
+    /// Returns the positions of the messages without a summary.
+    fn misses(&self) -> Vec<usize> {
+        let positions = 0..self.summaries.len();
+        positions.filter(|at| self.summaries[*at].is_none()).collect()
     }
 
-    fn is_worth_a_page(&self) -> bool {
-        self.misses().count() >= FEW_MESSAGES
+    fn blobs(&self, positions: &[usize]) -> Vec<BlobId> {
+        positions.iter().map(|at| self.messages[*at].blob).collect()
     }
-
-    /// Returns whether the page should be written after this many single reads. One that still grows is not written for each arrival.
-    fn is_due(&self, read: usize) -> bool {
-        let lacking_min = if self.has_page && self.is_closed {
-            1
-        } else {
-            FEW_MESSAGES
-        };
-        read >= self.omitted + lacking_min
-    }
-}
-
-/// Moves rows with few messages to the next wider page, and joins those that are then neighbours in one.
-fn widened(rows: Vec<Row>) -> Vec<Row> {
-    let mut joined = Vec::<Row>::with_capacity(rows.len());
-    for mut row in rows {
-        if row.messages.len() < FEW_MESSAGES {
-            row.page = row.page.wider();
-        }
-        match joined.last_mut().filter(|last| last.page == row.page) {
-            Some(last) => {
-                last.messages.append(&mut row.messages);
-                last.is_closed = row.is_closed;
-            }
-            None => joined.push(row),
-        }
-    }
-    joined
 }
 
 impl Plan {
     /// Loads the summaries of the first messages: at least one.
     pub(super) async fn load(&self, messages: &[Listed]) -> Result<Loaded, StoreError> {
-        let mut rows = self.cached_rows(messages);
-        self.read_pages(&mut rows).await?;
-        let mut misses = 0;
-        rows.retain(|row| {
-            let is_included = misses < MISSES;
-            misses += row.misses().count();
-            is_included
-        });
-        let mut read = self.read_misses(&rows).await?.into_iter();
-        let mut loaded = Loaded::new();
-        for mut row in rows {
-            let mut found = 0;
-            let mut is_cut = false;
-            for (_, summary) in &mut row.messages {
-                if summary.is_none() {
-                    let Some(result) = read.next() else {
-                        is_cut = true;
-                        break;
-                    };
-                    found += usize::from(result.is_some());
-                    *summary = result;
-                }
-                loaded.push_back(summary.as_ref().map(|summary| summary.bytes.clone()));
-            }
-            if row.is_due(found) && self.kind != ScanKind::Background {
-                let summaries = row
-                    .messages
-                    .into_iter()
-                    .filter_map(|(blob, summary)| Some((blob, summary?)));
-                self.reader.offer_page(row.page, summaries.collect());
-            }
-            if is_cut {
-                break;
-            }
+        let mut window = self.window(messages);
+        let mut pages = Placement::new();
+        if self.reader.form() == SummaryForm::Slim {
+            self.read_pages(&mut window).await?;
+            pages = place(self.owner.1, window.messages);
         }
-        Ok(loaded)
+        let misses = window.misses();
+        let last_page = misses
+            .get(MISSES - 1)
+            .and_then(|miss| pages.values().find(|positions| positions.contains(miss)));
+        let last = last_page.and_then(|positions| positions.iter().max());
+        let count = misses.partition_point(|miss| last.is_none_or(|last| miss <= last));
+        let read = self.read_misses(window.blobs(&misses[..count])).await?;
+        let (singles, unread) = misses.split_at(read.len());
+        for (position, summary) in singles.iter().zip(read) {
+            window.summaries[*position] = summary;
+        }
+        if let Some(newest) = messages.last().filter(|_| self.kind != ScanKind::Background) {
+            self.offer_pages(&window, pages, singles, newest);
+        }
+        let end = unread.first().copied().unwrap_or(window.messages.len());
+        let summaries = window.summaries.into_iter().take(end);
+        Ok(summaries.map(|summary| Some(summary?.bytes)).collect())
     }
 
-    /// Groups the first messages by page, with the summaries that are in memory.
-    fn cached_rows(&self, messages: &[Listed]) -> Vec<Row> {
-        let page_of = |message: &Listed| PageId::of(self.owner.1, message.mailbox, message.uid);
-        let mut rows = Vec::new();
-        let mut count = 0;
-        for row in messages.chunk_by(|one, other| page_of(one) == page_of(other)) {
-            count += row.len();
-            rows.extend(row.last().map(|last| {
-                Row {
-                    page: page_of(last),
-                    messages: row
-                        .iter()
-                        .map(|message| (message.blob, self.reader.cached(message.blob)))
-                        .collect(),
-                    omitted: 0,
-                    has_page: false,
-                    is_closed: count < messages.len()
-                        || (last.uid.get() as usize).is_multiple_of(PAGE_MESSAGES),
-                }
-            }));
-            if count >= MESSAGES {
-                break;
+    /// Returns the first messages, up to the end of a page, with the summaries that are in memory.
+    fn window<'a>(&self, messages: &'a [Listed]) -> Window<'a> {
+        let count = match self.reader.form() {
+            SummaryForm::Whole => STEP_MESSAGES,
+            SummaryForm::Slim => {
+                let page_of = |message: &Listed| message.page(self.owner.1, 0);
+                let last_page = messages.get(MESSAGES - 1).map(page_of);
+                let later = messages.iter().skip(MESSAGES);
+                MESSAGES
+                    + later
+                        .take_while(|message| Some(page_of(message)) == last_page)
+                        .count()
             }
+        };
+        let messages = messages.get(..count).unwrap_or(messages);
+        let summaries = messages.iter().map(|message| self.reader.cached(message.blob));
+        Window {
+            messages,
+            summaries: summaries.collect(),
+            omitted: BTreeMap::new(),
         }
-        (0..WIDENINGS).fold(rows, |rows, _| widened(rows))
     }
 
-    async fn read_pages(&self, rows: &mut [Row]) -> Result<(), StoreError> {
-        let rows: Vec<_> = rows.iter_mut().filter(|row| row.is_worth_a_page()).collect();
-        let wanted: Vec<_> = rows
-            .iter()
-            .map(|row| (row.page, row.misses().collect::<Vec<_>>()))
-            .collect();
-        let reader = self.reader.clone();
-        let read = move |(page, blobs): &(PageId, Vec<BlobId>)| reader.read_page(*page, blobs);
-        let pages = self
-            .store
-            .disk_pool()
-            .run_each(self.payer(), wanted, read)
-            .await?;
-        for (row, hits) in rows.into_iter().zip(pages) {
-            row.omitted = hits.omitted;
-            row.has_page = hits.summaries.iter().any(Option::is_some);
-            let misses = row.messages.iter_mut().filter(|(_, summary)| summary.is_none());
-            for ((_, summary), found) in misses.zip(hits.summaries) {
-                *summary = found;
+    /// Reads the pages of which enough summaries are missing, the narrowest first.
+    async fn read_pages(&self, window: &mut Window<'_>) -> Result<(), StoreError> {
+        for level in 0..PAGE_LEVELS {
+            let mut pages = at_level(self.owner.1, window.messages, window.misses(), level);
+            pages.retain(|_, positions| positions.len() >= FEW_MESSAGES);
+            let wanted: Vec<_> = pages
+                .iter()
+                .map(|(page, positions)| (*page, window.blobs(positions)))
+                .collect();
+            let reader = self.reader.clone();
+            let read = move |(page, blobs): &(PageId, Vec<BlobId>)| reader.read_page(*page, blobs);
+            let found = self
+                .store
+                .disk_pool()
+                .run_each(self.payer(), wanted, read)
+                .await?;
+            for ((page, positions), hits) in pages.into_iter().zip(found) {
+                window.omitted.insert(page, hits.omitted);
+                for (position, summary) in positions.into_iter().zip(hits.summaries) {
+                    window.summaries[position] = summary;
+                }
             }
         }
         Ok(())
     }
 
-    /// Reads the first missing summaries, as far as they fit in memory. One that cannot be read is `None`.
-    async fn read_misses(&self, rows: &[Row]) -> Result<Vec<Option<VersionedSummary>>, StoreError> {
-        let misses: Vec<_> = rows.iter().flat_map(Row::misses).enumerate().collect();
+    /// Reads the first of these summaries, as far as they fit in memory. One that cannot be read is `None`.
+    async fn read_misses(&self, blobs: Vec<BlobId>) -> Result<Vec<Option<VersionedSummary>>, StoreError> {
+        let misses: Vec<_> = blobs.into_iter().enumerate().collect();
         let reader = self.reader.clone();
         let bytes = AtomicUsize::new(0);
         let read = move |(position, blob): &(usize, BlobId)| {
@@ -177,5 +132,21 @@ impl Plan {
             .run_each(self.payer(), misses, read)
             .await?;
         Ok(read.into_iter().map_while(|read| read).collect())
+    }
+
+    /// Offers the writer the pages that would have saved enough of these single reads, whose positions ascend.
+    fn offer_pages(&self, window: &Window<'_>, pages: Placement, singles: &[usize], newest: &Listed) {
+        for (page, positions) in pages {
+            let was_read =
+                |at: &&usize| window.summaries[**at].is_some() && singles.binary_search(at).is_ok();
+            let omitted = window.omitted.get(&page).copied().unwrap_or(0);
+            if positions.iter().filter(was_read).count() >= omitted + FEW_MESSAGES {
+                let summaries = positions
+                    .iter()
+                    .filter_map(|at| Some((window.messages[*at].blob, window.summaries[*at].clone()?)));
+                let is_closed = page.is_closed_by(newest.mailbox, newest.uid);
+                self.reader.offer_page(page, summaries.collect(), is_closed);
+            }
+        }
     }
 }

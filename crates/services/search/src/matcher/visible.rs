@@ -126,14 +126,15 @@ impl VisibleCondition {
     }
 
     pub(super) fn scan(&self, candidate: &mut Candidate<'_>, scope: &TextScope) -> Result<bool, StoreError> {
-        let mut is_in_header = |name| {
-            candidate
-                .content
-                .with_header(|header| header_contains(header, name, &self.folded))
-        };
+        let content = &mut candidate.content;
+        let is_shown = |header: &[u8]| header_contains(header, None, &self.folded);
         match scope {
-            TextScope::Header(name) => return is_in_header(Some(name.as_str())),
-            TextScope::Text if is_in_header(None)? => return Ok(true),
+            TextScope::Header(name) => {
+                return content.with_field(name, |header| {
+                    header_contains(header, Some(name.as_str()), &self.folded)
+                });
+            }
+            TextScope::Text if content.with_header(is_shown)? => return Ok(true),
             TextScope::Text | TextScope::Body => {}
         }
         candidate.is_body_read = true;

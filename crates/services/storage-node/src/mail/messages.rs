@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{AccountStore, GroupContent, Listed, ScanKind, in_whole_pages};
+use account_store::{AccountStore, GroupContent, Listed, ScanKind, SummaryForm, in_whole_pages};
 use bytes::Bytes;
 use futures::stream::try_unfold;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -46,7 +46,8 @@ pub(super) fn stream(
     let caller = wanted.caller.clone();
     let records = records_of(store.clone(), wanted);
     let batches = if parts.summary {
-        with_summaries(store.clone(), (group, caller.owner), mailbox, records).boxed()
+        let form = SummaryForm::slim_if(parts.accepts_slim);
+        with_summaries(store.clone(), (group, caller.owner), mailbox, form, records).boxed()
     } else {
         records
             .map_ok(|batch| batch.into_iter().map(without_summary).collect())
@@ -136,18 +137,19 @@ fn with_summaries(
     store: AccountStore,
     owner: (GroupId, AccountId),
     mailbox: MailboxId,
+    form: SummaryForm,
     records: impl Stream<Item = Result<Vec<MessageRecord>, StoreError>> + Send,
 ) -> impl Stream<Item = Result<Vec<FetchedMessage>, StoreError>> + Send {
     let reader = store.clone();
     let read_summaries = records
-        .map_ok(move |batch| describe(reader.clone(), owner, mailbox, batch))
+        .map_ok(move |batch| describe(reader.clone(), owner, mailbox, form, batch))
         .try_buffered(CONCURRENT_BATCHES);
     let whole = read_summaries.map_ok(move |(messages, rest)| {
         let rest = try_unfold((store.clone(), rest), move |(store, rest)| async move {
             if rest.is_empty() {
                 return Ok(None);
             }
-            let (messages, rest) = describe(store.clone(), owner, mailbox, rest).await?;
+            let (messages, rest) = describe(store.clone(), owner, mailbox, form, rest).await?;
             Ok(Some((messages, (store, rest))))
         });
         futures::stream::iter([Ok(messages)]).chain(rest)
@@ -160,6 +162,7 @@ pub(super) async fn describe(
     store: AccountStore,
     owner: (GroupId, AccountId),
     mailbox: MailboxId,
+    form: SummaryForm,
     records: Vec<MessageRecord>,
 ) -> Result<(Vec<FetchedMessage>, Vec<MessageRecord>), StoreError> {
     let records = Arc::new(records);
@@ -167,7 +170,7 @@ pub(super) async fn describe(
     let wanted = Arc::clone(&records);
     let describe = move |range: Range<usize>, content: &GroupContent| read_summaries(content, &wanted[range]);
     let steps = store
-        .scan(owner, ScanKind::Listing, listed, describe)
+        .scan_in_form(owner, ScanKind::Listing, form, listed, describe)
         .first()
         .await?;
     // A step that has ended early fills the batch by itself, so no message is skipped.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use account_store::SummaryForm;
 use bytes::Bytes;
 use mailstore::message::MessageRecord;
 use mailstore::ports::Caller;
@@ -111,7 +112,8 @@ impl Node {
         if !wanted.parts.summary {
             return records.into_iter().map(messages::without_summary).collect();
         }
-        let described = messages::describe(self.store.clone(), (group, caller.owner), mailbox, records);
+        let form = SummaryForm::slim_if(wanted.parts.accepts_slim);
+        let described = messages::describe(self.store.clone(), (group, caller.owner), mailbox, form, records);
         let Ok(Ok((described, _))) = timeout(SUMMARY_WAIT_MAX, described).await else {
             return Vec::new();
         };

@@ -1,6 +1,6 @@
 //! URLAUTH: tokens that let others read one message (RFC 4467). Access keys never leave the storage nodes.
 
-use account_store::AccountStore;
+use account_store::{AccountStore, SummaryForm};
 use bytes::Bytes;
 use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::ports::Caller;
@@ -77,8 +77,14 @@ pub(super) async fn open(
         return Ok(None);
     };
     let group = store.group_of(caller.owner);
-    let (mut fetched, _) =
-        messages::describe(store.clone(), (group, caller.owner), mailbox, vec![record]).await?;
+    let (mut fetched, _) = messages::describe(
+        store.clone(),
+        (group, caller.owner),
+        mailbox,
+        SummaryForm::Whole,
+        vec![record],
+    )
+    .await?;
     store.sign_permit(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))
 }

@@ -2,40 +2,41 @@
 //!
 //! | Bytes | Content |
 //! |---|---|
-//! | 1 | The number of entries |
+//! | 2 | The version of its summaries |
+//! | 2 | The number of entries |
 //! | 32 each | Their blob IDs |
-//! | 8 | The start of the BLAKE3 hash of the above, which lets the sweep read no further |
+//! | 8 | The start of the BLAKE3 hash of the above, which lets background jobs read no further |
 //! | 4 | The length of the rest before compression |
-//! | the rest | One zstd frame with the version (2 bytes), the length (4) and the bytes of each summary |
+//! | the rest | One zstd frame with the length (4 bytes) and the bytes of each slim summary |
 //!
-//! Numbers are little-endian. A summary that is too large for the page has version 0 and no bytes.
+//! Numbers are little-endian. A summary that is too large for the page has no bytes.
 
-use blobstore::{Summary, SummaryVersion};
 use bytes::Bytes;
 use mailstore::BlobId;
 
 use super::PAGE_MESSAGES;
+use crate::stored_content::SUMMARY_VERSION;
 
 const CHECKSUM_BYTES: usize = 8;
+const BLOBS_AT: usize = 4;
 /// The start of a page that suffices for [`blobs_of`].
-pub(super) const HEAD_BYTES_MAX: usize = 1 + PAGE_MESSAGES * size_of::<BlobId>() + CHECKSUM_BYTES;
+pub(super) const HEAD_BYTES_MAX: usize = BLOBS_AT + PAGE_MESSAGES * size_of::<BlobId>() + CHECKSUM_BYTES;
 /// A larger summary is worth a read of its own.
-const SUMMARY_BYTES_MAX: usize = 64 * 1024;
-const RAW_BYTES_MAX: usize = PAGE_MESSAGES * (2 + 4 + SUMMARY_BYTES_MAX);
-const OMITTED: SummaryVersion = SummaryVersion(0);
+const SUMMARY_BYTES_MAX: usize = 16 * 1024;
+const RAW_BYTES_MAX: usize = PAGE_MESSAGES * (4 + SUMMARY_BYTES_MAX);
 const ZSTD_LEVEL: i32 = 3;
 
 /// A message in a page.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Entry {
     pub(super) blob: BlobId,
-    /// `None` if it did not fit.
-    pub(super) summary: Option<Summary>,
+    /// Its slim summary of the current version, or `None` if that did not fit.
+    pub(super) slim: Option<Bytes>,
 }
 
 impl Entry {
     fn len(&self) -> usize {
-        self.summary.as_ref().map_or(0, |summary| summary.bytes.len())
+        self.slim.as_ref().map_or(0, Bytes::len)
     }
 }
 
@@ -43,9 +44,7 @@ impl Entry {
 pub(super) fn encode(mut entries: Vec<Entry>, bytes_max: usize) -> Option<Bytes> {
     assert!(entries.len() <= PAGE_MESSAGES, "invariant: a page has one row");
     for entry in &mut entries {
-        entry
-            .summary
-            .take_if(|summary| summary.bytes.len() > SUMMARY_BYTES_MAX);
+        entry.slim.take_if(|slim| slim.len() > SUMMARY_BYTES_MAX);
     }
     loop {
         let page = encode_all(&entries)?;
@@ -57,22 +56,19 @@ pub(super) fn encode(mut entries: Vec<Entry>, bytes_max: usize) -> Option<Bytes>
         let mut surplus = (raw_bytes - raw_bytes * bytes_max / page.len()).max(1);
         while surplus > 0 {
             let largest = entries.iter_mut().max_by_key(|entry| entry.len())?;
-            surplus = surplus.saturating_sub(largest.summary.take()?.bytes.len());
+            surplus = surplus.saturating_sub(largest.slim.take()?.len());
         }
     }
 }
 
 fn encode_all(entries: &[Entry]) -> Option<Vec<u8>> {
-    let mut page = vec![u8::try_from(entries.len()).ok()?];
+    let mut page = SUMMARY_VERSION.0.to_le_bytes().to_vec();
+    page.extend(u16::try_from(entries.len()).ok()?.to_le_bytes());
     let mut raw = Vec::new();
-    for Entry { blob, summary } in entries {
-        let (version, bytes) = summary.as_ref().map_or((OMITTED, &[][..]), |summary| {
-            (summary.version, &summary.bytes[..])
-        });
-        page.extend(blob.0);
-        raw.extend(version.0.to_le_bytes());
-        raw.extend(u32::try_from(bytes.len()).ok()?.to_le_bytes());
-        raw.extend_from_slice(bytes);
+    for entry in entries {
+        page.extend(entry.blob.0);
+        raw.extend(u32::try_from(entry.len()).ok()?.to_le_bytes());
+        raw.extend_from_slice(entry.slim.as_deref().unwrap_or_default());
     }
     page.extend(checksum(&page));
     page.extend(u32::try_from(raw.len()).ok()?.to_le_bytes());
@@ -80,16 +76,19 @@ fn encode_all(entries: &[Entry]) -> Option<Vec<u8>> {
     Some(page)
 }
 
-/// Returns the blobs that the start of a page names, or `None` if it is damaged.
+/// Returns the blobs that the start of a page names, or `None` if it is damaged or its summaries have another version.
 pub(super) fn blobs_of(page: &[u8]) -> Option<Vec<BlobId>> {
     split_head(page).map(|(blobs, _)| blobs)
 }
 
 fn split_head(page: &[u8]) -> Option<(Vec<BlobId>, &[u8])> {
-    let count = Some(usize::from(*page.first()?)).filter(|count| *count <= PAGE_MESSAGES)?;
-    let (head, rest) = page.split_at_checked(1 + count * size_of::<BlobId>())?;
+    let count = page
+        .strip_prefix(&SUMMARY_VERSION.0.to_le_bytes())?
+        .first_chunk()?;
+    let count = Some(usize::from(u16::from_le_bytes(*count))).filter(|count| *count <= PAGE_MESSAGES)?;
+    let (head, rest) = page.split_at_checked(BLOBS_AT + count * size_of::<BlobId>())?;
     let rest = rest.strip_prefix(&checksum(head))?;
-    let (blobs, _) = head.get(1..)?.as_chunks();
+    let (blobs, _) = head.get(BLOBS_AT..)?.as_chunks();
     Some((blobs.iter().copied().map(BlobId).collect(), rest))
 }
 
@@ -101,16 +100,11 @@ pub(super) fn decode(page: &[u8]) -> Option<Vec<Entry>> {
     let raw = Bytes::from(zstd::bulk::decompress(frame, raw_len).ok()?);
     let mut rest = &raw[..];
     let entries = blobs.into_iter().map(|blob| {
-        let (version, after) = rest.split_first_chunk()?;
-        let (len, after) = after.split_first_chunk()?;
+        let (len, after) = rest.split_first_chunk()?;
         let (bytes, after) = after.split_at_checked(u32::from_le_bytes(*len) as usize)?;
         rest = after;
-        let version = SummaryVersion(u16::from_le_bytes(*version));
-        let summary = (version != OMITTED).then(|| Summary {
-            version,
-            bytes: raw.slice_ref(bytes),
-        });
-        Some(Entry { blob, summary })
+        let slim = (!bytes.is_empty()).then(|| raw.slice_ref(bytes));
+        Some(Entry { blob, slim })
     });
     entries.collect()
 }
@@ -136,16 +130,12 @@ mod tests {
                 .update(&[number])
                 .finalize_xof()
                 .fill(&mut bytes);
-            let summary = Summary {
-                version: SummaryVersion(1 + u16::from(number)),
-                bytes: bytes.into(),
-            };
             Entry {
                 blob: BlobId([number; 32]),
-                summary: Some(summary),
+                slim: (len > 0).then(|| bytes.into()),
             }
         };
-        lengths.into_iter().zip(0..).map(entry).collect()
+        lengths.into_iter().zip(0..=u8::MAX).map(entry).collect()
     }
 
     #[test]
@@ -163,16 +153,24 @@ mod tests {
     fn largest_summaries_are_omitted_but_still_named() {
         let kept = |bytes_max| {
             let page = encode(
-                entries([1_000, 30_000, SUMMARY_BYTES_MAX + 1, 20_000, 10_000]),
+                entries([500, 15_000, SUMMARY_BYTES_MAX + 1, 10_000, 5_000]),
                 bytes_max,
             )?;
             assert!(page.len() <= bytes_max);
             Some(Vec::from_iter(decode(&page)?.iter().map(Entry::len)))
         };
-        assert_eq!(kept(1 << 20), Some(vec![1_000, 30_000, 0, 20_000, 10_000]));
-        assert_eq!(kept(40_000), Some(vec![1_000, 0, 0, 20_000, 10_000]));
-        assert_eq!(kept(5_000), Some(vec![1_000, 0, 0, 0, 0]));
+        assert_eq!(kept(1 << 20), Some(vec![500, 15_000, 0, 10_000, 5_000]));
+        assert_eq!(kept(20_000), Some(vec![500, 0, 0, 10_000, 5_000]));
+        assert_eq!(kept(2_500), Some(vec![500, 0, 0, 0, 0]));
         assert_eq!(kept(100), None);
+    }
+
+    #[test]
+    fn page_of_the_first_format_names_nothing() {
+        let mut page = vec![1];
+        page.extend([7; 32]);
+        page.extend(checksum(&page));
+        assert_eq!(blobs_of(&page), None);
     }
 
     #[test]

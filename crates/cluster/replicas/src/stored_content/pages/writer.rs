@@ -1,26 +1,28 @@
 //! Writes pages, one at a time, on a thread that no reader waits for.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use blobstore::Summary;
+use mail_message::SummaryRef;
 use mailstore::{BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
 
 use super::format::{self, Entry};
 use super::{PAGE_MESSAGES, PAGE_VERSION, PageId, page_group};
 use crate::environment::BlockingWork;
-use crate::stored_content::read::Purpose;
 use crate::stored_content::{SUMMARY_VERSION, StoredContent};
 
 /// Summaries that may wait for the writer. Further offers are dropped, and a later reader repeats them.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The pages that are to be written.
+/// The pages that are to be written, and the size of those that are.
 #[derive(Default)]
 pub(in crate::stored_content) struct PageQueue {
     waiting: Mutex<Waiting>,
     /// Held from reading a page until its successor is readable, and while pages are removed.
     pub(in crate::stored_content) writing: Mutex<()>,
+    /// The bytes of each group's pages when they were last measured.
+    pub(super) sizes: Mutex<BTreeMap<GroupId, u64>>,
 }
 
 #[derive(Default)]
@@ -35,6 +37,7 @@ struct Offer {
     group: GroupId,
     page: PageId,
     summaries: Vec<(BlobId, Summary)>,
+    is_closed: bool,
 }
 
 impl Offer {
@@ -70,11 +73,18 @@ impl PageQueue {
 }
 
 impl StoredContent {
-    pub(super) fn offer_page(&self, group: GroupId, page: PageId, summaries: Vec<(BlobId, Summary)>) {
+    pub(super) fn offer_page(
+        &self,
+        group: GroupId,
+        page: PageId,
+        summaries: Vec<(BlobId, Summary)>,
+        is_closed: bool,
+    ) {
         if !self.inner.pages.push(Offer {
             group,
             page,
             summaries,
+            is_closed,
         }) {
             return;
         }
@@ -100,51 +110,55 @@ impl StoredContent {
         }
         let _no_sweep = self.inner.pages.writing.lock();
         let mut stored = self.read_entries(offer.group, offer.page);
-        let mut entries = Vec::<Entry>::new();
-        for (blob, summary) in offer.summaries {
-            let has = |entries: &[Entry]| {
-                entries
-                    .iter()
-                    .any(|entry| entry.blob == blob && !improves(&summary, entry))
-            };
+        let mut entries = self.new_entries(offer.group, &stored, offer.summaries)?;
+        if entries.is_empty() || (!offer.is_closed && entries.len() < stored.len()) {
+            return Ok(());
+        }
+        entries.append(&mut stored);
+        self.store_page(offer.group, &offer.page.anchor(), entries)
+    }
+
+    /// Returns the entries that slim summaries add to the stored ones. The caller must exclude the sweep until it has written them.
+    pub(super) fn new_entries(
+        &self,
+        group: GroupId,
+        stored: &[Entry],
+        summaries: Vec<(BlobId, Summary)>,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let mut known: HashSet<_> = stored.iter().map(|entry| entry.blob).collect();
+        let mut entries = Vec::new();
+        for (blob, summary) in summaries {
             // The sweep may have removed the body since its summary was read.
-            if !has(&stored)
-                && !has(&entries)
-                && Purpose::Search.is_served_by(&summary)
-                && self.has_blob(offer.group, blob)?
-            {
-                stored.retain(|entry| entry.blob != blob);
+            if summary.version == SUMMARY_VERSION && known.insert(blob) && self.has_blob(group, blob)? {
+                debug_assert!(
+                    SummaryRef::parse(&summary.bytes).is_ok_and(|slim| slim.header().is_none()),
+                    "invariant: entries are slim"
+                );
                 entries.push(Entry {
                     blob,
-                    summary: Some(summary),
+                    slim: Some(summary.bytes),
                 });
             }
         }
-        if entries.is_empty() {
-            return Ok(());
-        }
-        // The newest come first, so the entries that fall off have long been unwanted, or are of an earlier use of these UIDs.
-        entries.append(&mut stored);
-        entries.truncate(PAGE_MESSAGES);
+        Ok(entries)
+    }
+
+    /// Replaces a page, without a sync. The newest entries must come first: those that do not fit have then long been unwanted, or are of
+    /// an earlier use of these UIDs. Blocks.
+    pub(super) fn store_page(
+        &self,
+        group: GroupId,
+        anchor: &[u8],
+        mut entries: Vec<Entry>,
+    ) -> Result<(), StoreError> {
         let store = &self.inner.store;
-        let Some(bytes) = format::encode(entries, store.summary_bytes_max()) else {
-            return Ok(());
-        };
+        entries.truncate(PAGE_MESSAGES);
+        let bytes = format::encode(entries, store.summary_bytes_max());
         let page = Summary {
             version: PAGE_VERSION,
-            bytes,
+            bytes: bytes.ok_or(StoreError::limit("a page exceeds the size of a record"))?,
         };
-        let written =
-            store.replace_unsynced(page_group(offer.group), &offer.page.anchor(), &page, self.now());
+        let written = store.replace_unsynced(page_group(group), anchor, &page, self.now());
         written.map_err(|error| self.change_error(&error))
     }
-}
-
-/// Returns whether a summary should replace the entry of its blob.
-fn improves(summary: &Summary, entry: &Entry) -> bool {
-    let is_outdated = entry
-        .summary
-        .as_ref()
-        .is_some_and(|known| known.version != SUMMARY_VERSION);
-    is_outdated && summary.version == SUMMARY_VERSION
 }
