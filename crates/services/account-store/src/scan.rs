@@ -3,7 +3,9 @@
 //! A scan alternates between two kinds of work. It passes the summaries that are in memory to its caller's step, in time slices. At the
 //! first that is not, it [loads](load) the next ones on the disk's share of the threads. So no thread that computes waits for a summary.
 
+mod fill;
 mod load;
+mod placement;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,7 +18,7 @@ use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
 use parking_lot::Mutex;
-use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryReader, independently};
+use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryForm, SummaryReader, independently};
 use throttle::WaitLog;
 use tokio::time::{Instant, timeout};
 
@@ -24,9 +26,13 @@ use crate::content::{Attempts, GroupContent, Missing};
 use crate::fair_pool::TimeSlice;
 use crate::store::AccountStore;
 
+pub use fill::FillReport;
+
 /// A listing of at most this many messages reads them at once, without waiting for a turn at the disk. From this many on, a page of
 /// summaries is worth reading or writing.
 pub const FEW_MESSAGES: usize = 8;
+/// The most messages of one step, unless it reads bodies.
+const STEP_MESSAGES: usize = 64;
 
 /// A message that a scan visits. Those of a mailbox should ascend by UID, so that they share pages.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +54,10 @@ impl Listed {
             uid: record.uid,
             blob: record.blob,
         }
+    }
+
+    fn page(&self, account: AccountId, level: u8) -> PageId {
+        PageId::of(account, self.mailbox, self.uid, level)
     }
 }
 
@@ -146,10 +156,24 @@ struct Progress<T> {
 impl AccountStore {
     /// Starts a scan, which calls `step` for consecutive ranges of the messages. If a step misses content, that is fetched from other
     /// replicas or the bucket, and the step is repeated.
+    ///
+    /// The steps may get slim summaries, and then have to read any other header field from the message.
     pub fn scan<T>(
         &self,
         owner: (GroupId, AccountId),
         kind: ScanKind,
+        messages: Vec<Listed>,
+        step: impl Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync + 'static,
+    ) -> Scan<T> {
+        self.scan_in_form(owner, kind, SummaryForm::Slim, messages, step)
+    }
+
+    /// As [`scan`](Self::scan), with summaries of a given form. A whole one that is not in memory costs a read of its own.
+    pub fn scan_in_form<T>(
+        &self,
+        owner: (GroupId, AccountId),
+        kind: ScanKind,
+        form: SummaryForm,
         messages: Vec<Listed>,
         step: impl Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync + 'static,
     ) -> Scan<T> {
@@ -163,7 +187,7 @@ impl AccountStore {
             owner,
             kind,
             messages,
-            reader: self.content_store().summaries(owner.0, purpose),
+            reader: self.content_store().summaries(owner.0, purpose).in_form(form),
         };
         Scan {
             plan: Arc::new(plan),
@@ -316,7 +340,10 @@ impl Plan {
         independently(Box::pin(async move {
             let rest = plan.messages.get(next..).unwrap_or_default();
             if plan.is_direct() {
-                return Ok((vec![None; rest.len()].into(), waited));
+                let cached = rest
+                    .iter()
+                    .map(|message| Some(plan.reader.cached(message.blob)?.bytes));
+                return Ok((cached.collect(), waited));
             }
             if let Some(summary) = rest.first().and_then(|first| plan.reader.cached(first.blob)) {
                 return Ok(([Some(summary.bytes)].into(), waited));
@@ -376,7 +403,7 @@ impl Plan {
         let count_max = if self.kind == ScanKind::Bodies {
             1
         } else {
-            PAGE_MESSAGES
+            STEP_MESSAGES
         };
         let messages = self
             .messages

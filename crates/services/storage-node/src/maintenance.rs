@@ -178,6 +178,7 @@ impl Node {
         runner.spawn(ACCOUNT_SCAN, AccountScan::new(&self, &router));
         self.spawn_queue_scan(&mut runner);
         self.spawn_sweep(&mut runner);
+        self.spawn_page_fill(&mut runner);
         self.spawn_expiry(&mut runner);
         self.spawn_redating(&mut runner);
         self.spawn_domain_jobs(&mut runner, &router);

@@ -37,7 +37,7 @@ pub enum DiskJob {
     Backup,
     /// Compaction, and re-encryption with a new key.
     Compaction,
-    /// Full-text indexing.
+    /// Full-text indexing, and the filling of pages of summaries.
     Indexing,
     /// A new leader's scan of its accounts.
     LeaderScan,

@@ -21,6 +21,33 @@ pub fn messages(
     uids: &UidSet,
     limit: usize,
 ) -> Result<Vec<MessageRecord>, ReadError> {
+    let mut records = present_messages(rows, mailbox, uids, limit)?;
+    let present: UidSet = records.iter().map(|record| record.uid).collect();
+    // If the limit truncated the result, ignore UIDs after the last record.
+    let covered = match records.last() {
+        Some(last) if records.len() == limit => uids.intersection(&UidSet::range(Uid::MIN, last.uid)),
+        _ => uids.clone(),
+    };
+    let absent = covered.difference(&present);
+    let removed = removed(rows, mailbox, &absent)?;
+    if !removed.is_empty() {
+        records.extend(removed.into_iter().map(|message| message.record));
+        records.sort_unstable_by_key(|record| record.uid);
+        records.truncate(limit);
+    }
+    Ok(records)
+}
+
+/// As [`messages`], without those that have been expunged.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn present_messages(
+    rows: &dyn ReadRows,
+    mailbox: MailboxId,
+    uids: &UidSet,
+    limit: usize,
+) -> Result<Vec<MessageRecord>, ReadError> {
     let mut records = Vec::new();
     for (first, last) in block::runs(uids) {
         scan(
@@ -37,19 +64,6 @@ pub fn messages(
         }
     }
     records.truncate(limit);
-    let present: UidSet = records.iter().map(|record| record.uid).collect();
-    // If the limit truncated the result, ignore UIDs after the last record.
-    let covered = match records.last() {
-        Some(last) if records.len() == limit => uids.intersection(&UidSet::range(Uid::MIN, last.uid)),
-        _ => uids.clone(),
-    };
-    let absent = covered.difference(&present);
-    let removed = removed(rows, mailbox, &absent)?;
-    if !removed.is_empty() {
-        records.extend(removed.into_iter().map(|message| message.record));
-        records.sort_unstable_by_key(|record| record.uid);
-        records.truncate(limit);
-    }
     Ok(records)
 }
 

@@ -1,6 +1,8 @@
 //! Pages of summaries: what a cold folder costs, and that they never change an answer or keep a header.
 
+mod fields;
 mod model;
+mod upkeep;
 
 use std::time::Duration;
 
@@ -8,7 +10,7 @@ use mailstore::ports::Administration;
 use mailstore::query::MessageParts;
 use mailstore::undelete::DeletedQuery;
 use mailstore::{BlobId, GroupId, MailboxId, Uid, UidSet};
-use replicas::{Content, PageId, Purpose, ReadKind, SummaryReader};
+use replicas::{Content, PageId, Purpose, ReadKind, SummaryForm, SummaryReader};
 use serde_json::json;
 use simulation::{Session, World, WorldOptions};
 use topology::Command;
@@ -20,8 +22,8 @@ use crate::support::{DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, no_fla
 
 const NODE: &str = "node-1";
 const DAY: Duration = Duration::from_hours(24);
-const PAGES: u64 = 5;
-const MESSAGES: u64 = 64 * PAGES;
+const PAGES: u64 = 2;
+const MESSAGES: u64 = 320;
 
 /// Returns a node whose account has these messages in INBOX.
 async fn world_with(seed: u64, messages: impl IntoIterator<Item = Vec<u8>>) -> World {
@@ -35,14 +37,18 @@ async fn world_with(seed: u64, messages: impl IntoIterator<Item = Vec<u8>>) -> W
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     world.start_proxy(PROXY);
-    let mut session = session(&world).await;
+    append(&world, messages).await;
+    world
+}
+
+async fn append(world: &World, messages: impl IntoIterator<Item = Vec<u8>>) {
+    let mut session = session(world).await;
     for message in messages {
         session
             .append(&inbox(), &message, no_flags())
             .await
             .expect("appended");
     }
-    world
 }
 
 fn numbered(count: u64) -> impl Iterator<Item = Vec<u8>> {
@@ -95,8 +101,12 @@ impl FirstPage {
         let (account, mailbox) = (session.caller.owner, mailbox_id(&session, "INBOX").await);
         let group = world.layout().slots().group_of(account.slot());
         Self {
-            reader: world.first_running().content.summaries(group, Purpose::Any),
-            id: PageId::of(account, mailbox, Uid::MIN),
+            reader: world
+                .first_running()
+                .content
+                .summaries(group, Purpose::Any)
+                .in_form(SummaryForm::Slim),
+            id: PageId::of(account, mailbox, Uid::MIN, 0),
             blobs: blobs_of(&session, mailbox, UidSet::range(Uid::MIN, uid(64))).await,
         }
     }
@@ -138,7 +148,8 @@ async fn second_visit_of_a_cold_folder_reads_only_its_pages() {
         assert_eq!(client.ok(command).await, first, "{command}");
         let disk_reads = world.first().disk.read_count() - before;
         assert_eq!(reads(&world, ReadKind::Summary), 0, "{command}");
-        assert!(disk_reads <= 3 * PAGES, "{command}: {disk_reads} reads");
+        assert_eq!(reads(&world, ReadKind::Page), PAGES, "{command}");
+        assert!(disk_reads <= 15, "{command}: {disk_reads} reads");
     }
 }
 
@@ -194,18 +205,20 @@ async fn deleted_mail_is_listed_from_pages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_mail_joins_its_page_once_that_pays() {
+async fn reader_rewrites_a_page_when_that_doubles_or_closes_it() {
     let mut world = world_with(1, numbered(20)).await;
-    let mut arrivals = numbered(64).skip(20);
-    // The last few of a page join it when it is complete.
-    for (added, single_reads) in [(0, 20), (7, 7), (1, 8), (0, 0), (33, 33), (2, 2), (1, 3), (0, 0)] {
-        let mut session = session(&world).await;
-        for message in arrivals.by_ref().take(added) {
-            session
-                .append(&inbox(), &message, no_flags())
-                .await
-                .expect("appended");
-        }
+    let mut arrivals = numbered(256).skip(20);
+    for (added, single_reads) in [
+        (0, 20),
+        (19, 19),
+        (1, 20),
+        (0, 0),
+        (200, 200),
+        (15, 15),
+        (1, 16),
+        (0, 0),
+    ] {
+        append(&world, arrivals.by_ref().take(added)).await;
         restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
         assert_eq!(
             reads(&world, ReadKind::Summary),
@@ -217,7 +230,7 @@ async fn new_mail_joins_its_page_once_that_pays() {
 
 #[tokio::test(start_paused = true)]
 async fn thinned_folder_has_wider_pages() {
-    for (gap, pages) in [(12, 3), (100, 1)] {
+    for (gap, pages) in [(12, 2), (100, 1)] {
         let mut world = world_with(1, numbered(1_200)).await;
         let mut client = in_inbox(&world).await;
         let kept = Vec::from_iter((1..=1_200).step_by(gap).map(|uid| uid.to_string())).join(",");
@@ -230,7 +243,7 @@ async fn thinned_folder_has_wider_pages() {
         assert_eq!(restart(&mut world).await.ok("FETCH 1:* (ENVELOPE)").await, first);
         let [singles, read_pages] = [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind));
         assert!(
-            singles < 8 && read_pages <= 2 * pages,
+            singles < 8 && read_pages == pages,
             "every {gap}th: {singles} and {read_pages}"
         );
     }
@@ -279,31 +292,8 @@ async fn no_page_outlives_the_bodies_of_a_purged_account() {
     assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
     assert_eq!((node.reconcile_content().await.removed, page.entries()), (64, 0));
     // A reader that began before the purge.
-    page.reader.offer_page(page.id, late);
+    page.reader.offer_page(page.id, late, true);
     assert_eq!(page.entries(), 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn pages_give_way_to_mail_and_expire() {
-    let mut world = world_with(1, numbered(64)).await;
-    restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
-    let page = FirstPage::of(&world).await;
-    for (days, entries) in [(89, 64), (2, 0)] {
-        world.skip(days * DAY);
-        world.first_running().node.reconcile_content().await;
-        assert_eq!(page.entries(), entries, "after {days} more days");
-    }
-    drop(page);
-
-    restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
-    let (disk, reserve) = (&world.first().disk, world.first().options.blobs.reserve_bytes);
-    disk.set_capacity_bytes(1 << 40);
-    let used = (1 << 40) - disk::Disk::free_bytes(disk, &disk::DiskPath::root()).expect("the disk works");
-    disk.set_capacity_bytes(used + reserve + reserve / 4);
-    assert_eq!(FirstPage::of(&world).await.entries(), 64);
-    world.first_running().node.reconcile_content().await;
-    restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
-    assert_eq!(FirstPage::of(&world).await.entries(), 0);
 }
 
 /// Returns three nodes, of which the last is down, and messages of several sizes in an account with or without keys.

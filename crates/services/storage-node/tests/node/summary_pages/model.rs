@@ -1,8 +1,9 @@
-//! Compares answers with a model that has no pages, through changes, sweeps, damage and power cuts.
+//! Compares answers with a model that has no pages, through changes, fills, sweeps, damage and power cuts.
 
 use std::collections::BTreeMap;
 
 use disk::{Disk, DiskPath};
+use mailstore::GroupId;
 use simulation::{Random, World};
 
 use super::{DAY, NODE, in_inbox, session, stop, world_with};
@@ -102,6 +103,10 @@ fn damage_pages(world: &World, random: &mut Random) {
 }
 
 async fn disturb(world: &mut World, random: &mut Random) {
+    if random.chance(40) {
+        let filled = world.first_running().node.fill_pages(GroupId(1)).await;
+        filled.expect("filled");
+    }
     match random.below(4) {
         0 => world.cut_power(NODE).await,
         1 => stop(world).await,
