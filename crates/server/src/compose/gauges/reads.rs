@@ -37,6 +37,7 @@ pub fn observe(meter: &Meter, content: &StoredContent) {
         .u64_observable_counter("facteur_summary_page_hits")
         .with_callback(move |observer| observer.observe(paged.read_counts().page_hits(), &[]))
         .build();
+    observe_disk(meter, content);
     let pacer = content.pacer().clone();
     meter
         .f64_observable_counter("facteur_disk_yield_time")
@@ -48,5 +49,24 @@ pub fn observe(meter: &Meter, content: &StoredContent) {
                 );
             }
         })
+        .build();
+}
+
+/// Registers the reads that reach the disk, and the space that pages take on it.
+fn observe_disk(meter: &Meter, content: &StoredContent) {
+    let counted = content.clone();
+    let timed = content.clone();
+    let paged = content.clone();
+    meter
+        .u64_observable_counter("facteur_content_disk_reads")
+        .with_callback(move |observer| observer.observe(counted.read_counts().disk_reads(), &[]))
+        .build();
+    meter
+        .f64_observable_counter("facteur_content_disk_read_time")
+        .with_callback(move |observer| observer.observe(timed.read_counts().disk_time().as_secs_f64(), &[]))
+        .build();
+    meter
+        .u64_observable_gauge("facteur_summary_pages")
+        .with_callback(move |observer| observer.observe(paged.page_bytes(), &[]))
         .build();
 }
