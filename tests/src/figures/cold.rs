@@ -2,6 +2,7 @@
 //!
 //! Each server has a file system of its own, and is restarted and evicted from the kernel's cache before each row.
 
+mod living;
 mod site;
 pub(super) mod visits;
 
@@ -60,6 +61,9 @@ pub struct Options {
     /// The number of messages in each.
     #[arg(long, default_value_t = 1_000)]
     pub messages: usize,
+    /// Measure folders that live for this many days instead, in six accounts.
+    #[arg(long, default_value_t = 0)]
+    pub days: u32,
 }
 
 /// Fills and measures each server.
@@ -78,7 +82,12 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
             report(&format!("\n{} with {name}", program.display()));
             Site::facteur(options, program, name)
         };
-        measure_site(&mut site, options, Report(report)).map_err(|error| error.to_string())?;
+        let measured = if options.days > 0 {
+            living::measure(&mut site, options, Report(report))
+        } else {
+            measure_site(&mut site, options, Report(report))
+        };
+        measured.map_err(|error| error.to_string())?;
     }
     Ok(())
 }

@@ -19,11 +19,13 @@ use crate::network::Party;
 use crate::ports::free_address;
 use crate::server::{Access, PASSWORD};
 use crate::sync_faults::{Reads, SyncFaults};
-use crate::{Server, ServerOptions, usage, wait};
+use crate::{Server, ServerOptions, usage, wait, watch};
 
 const DISK_MIB: u64 = 16 * 1024;
 /// Longer than the pauses between the checks that follow a start.
 const QUIET_TIME: Duration = Duration::from_millis(1_500);
+/// Longer than the delay from a start until the sweep and the fill job take their turns.
+const JOB_DELAY: Duration = Duration::from_secs(70);
 
 /// A server and its disk. The fields are dropped in this order.
 pub(super) struct Site {
@@ -42,11 +44,17 @@ impl Site {
     pub(super) fn facteur(options: &Options, program: &Path, engine: &str) -> Self {
         Self::start(|mount, jmap| {
             let faults = SyncFaults::build();
-            let settings = lift_limits(ServerOptions::default())
+            let mut settings = lift_limits(ServerOptions::default())
                 .program(program)
                 .data(&mount.join("data"))
                 .set("storage", "engine", &format!("{engine:?}"))
                 .set("jmap", "http", &format!("[\"{jmap}\"]"));
+            if options.days > 0 {
+                // A night then has the turn of every group, and purges what was deleted the day before.
+                settings = settings
+                    .set("storage", "groups", "1")
+                    .set("undelete", "retention", "\"0s\"");
+            }
             let server = Server::start_with(faults.configure(Party::Node(0), settings));
             for number in 0..options.accounts {
                 server.add_account(&account(number.into()), PASSWORD, &[]);
@@ -121,17 +129,49 @@ impl Site {
                 server.pid()
             }
         };
-        syncfs(File::open(self.disk.path())?)?;
-        evict(self.disk.path())?;
-        // The checks after a start are not the cost of a visit.
-        while self.count(|_| wait::pass(QUIET_TIME)).1.reads > 0 {}
-        evict(self.disk.path())?;
+        self.evict()?;
         self.limit = None;
         if let Some(reads) = reads_max {
             let limit = Cgroup::with_reads(&self.disk.device(), reads).map_err(io::Error::other)?;
             fs::write(self.limit.insert(limit).processes(), pid.to_string())?;
         }
         Ok(())
+    }
+
+    /// Lets the night pass that ends this day, and returns the operations of its background work. Dovecot has none with sdbox.
+    pub(super) fn pass_night(&mut self, day: u32) -> io::Result<Counts> {
+        let Running::Facteur(server, _) = &mut self.server else {
+            return Ok(self.count(|_| ()).1);
+        };
+        server.stop();
+        server.set_clock_ahead(Duration::from_hours(25) * day);
+        server.restart();
+        self.evict()?;
+        let night = |site: &Self| {
+            wait::pass(JOB_DELAY);
+            site.await_quiet();
+        };
+        Ok(self.count(night).1)
+    }
+
+    /// Returns the size of Facteur's pages of summaries, as it was measured in the last night.
+    pub(super) fn page_bytes(&self) -> Option<f64> {
+        match &self.server {
+            Running::Facteur(server, _) => watch::metric(server, "facteur_summary_pages_bytes"),
+            Running::Dovecot(_) => None,
+        }
+    }
+
+    fn evict(&self) -> io::Result<()> {
+        syncfs(File::open(self.disk.path())?)?;
+        evict(self.disk.path())?;
+        // The checks after a start are not the cost of a visit.
+        self.await_quiet();
+        evict(self.disk.path())
+    }
+
+    fn await_quiet(&self) {
+        while self.count(|_| wait::pass(QUIET_TIME)).1.reads > 0 {}
     }
 
     /// Returns the result of `work`, and the operations that the disk has done meanwhile.
