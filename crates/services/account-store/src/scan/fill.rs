@@ -27,8 +27,6 @@ use crate::store::AccountStore;
 
 /// The pages of an account are filled and kept for this many days after its last use.
 const ACTIVE_DAYS: u16 = 90;
-/// A mailbox is filled once its pages lack this many entries. Fewer cost a reader little.
-const LACKING_MIN: usize = 16;
 /// The number of accounts that are listed at once.
 const LISTED_ACCOUNTS: usize = 256;
 /// The number of message records that one query reads.
@@ -228,7 +226,8 @@ impl Fill {
             let members = positions.into_iter().map(|at| messages[at]).collect();
             surveys.push(self.survey(page, members).await?);
         }
-        let is_due = surveys.iter().map(|survey| survey.lacking.len()).sum::<usize>() >= LACKING_MIN;
+        // Fewer cost a reader little, and would have the newest page written every day.
+        let is_due = surveys.iter().map(|survey| survey.lacking.len()).sum::<usize>() >= FEW_MESSAGES;
         for survey in surveys {
             if survey.is_bloated || (is_due && !survey.lacking.is_empty()) {
                 let summaries = self.summaries(account, survey.page, &survey.lacking).await?;

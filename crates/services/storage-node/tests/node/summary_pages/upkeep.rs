@@ -74,7 +74,7 @@ async fn short_disk_stops_new_pages_and_drops_only_those_that_cannot_be_rewritte
 }
 
 #[tokio::test(start_paused = true)]
-async fn mailbox_is_filled_once_it_lacks_sixteen_entries() {
+async fn mailbox_is_filled_once_it_lacks_eight_entries() {
     let mut world = world_with(1, numbered(MESSAGES)).await;
     assert_eq!(fill(&world).await, (320, 0));
     let bytes = world.first_running().content.page_bytes();
@@ -83,7 +83,7 @@ async fn mailbox_is_filled_once_it_lacks_sixteen_entries() {
         "{bytes} bytes"
     );
     let mut arrivals = numbered(400).skip(320);
-    for (arrived, added) in [(15, 0), (1, 16), (0, 0)] {
+    for (arrived, added) in [(7, 0), (1, 8), (0, 0)] {
         append(&world, arrivals.by_ref().take(arrived)).await;
         assert_eq!(fill(&world).await, (added, 0), "after {arrived} more");
     }
