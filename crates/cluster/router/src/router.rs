@@ -20,7 +20,7 @@ use rpc::Links;
 use throttle::WaitLog;
 
 use crate::account_turns::AccountTurns;
-use crate::deferral::Deferral;
+use crate::deferral::{AWAITED, Deferral};
 use crate::destination::Destination;
 use crate::durations::{Durations, RequestTimer};
 use crate::group_gate::GroupGates;
@@ -417,6 +417,16 @@ impl Router {
     #[must_use]
     pub fn deferral(&self) -> Arc<Deferral> {
         Arc::clone(&self.routes().layout.deferral)
+    }
+
+    /// Fails if a takeover has lost the group, whose restore takes longer than any caller waits. If this router serves the call of
+    /// another one, that does not retry either.
+    pub(crate) fn check_not_lost(&self, group: GroupId) -> Result<(), StoreError> {
+        if self.routes().layout.lost.contains(&group) {
+            tracing::debug!(group = group.0, "the group is being restored; not retrying");
+            return Err(AWAITED);
+        }
+        Ok(())
     }
 
     pub(crate) fn may_lack_records(&self, slot: mailstore::Slot) -> bool {

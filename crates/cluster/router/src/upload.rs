@@ -83,6 +83,7 @@ impl SpooledUpload {
     async fn open(&mut self) -> Result<Box<dyn BlobUpload>, StoreError> {
         loop {
             let Some(name) = self.candidates.pop() else {
+                self.router.check_not_lost(self.group())?;
                 let attempts = self.attempts.get_or_insert_with(|| self.router.attempts());
                 attempts.pause(self.router.jitter()).await?;
                 self.candidates = self.router.candidates(self.group());

@@ -1,8 +1,10 @@
 //! A takeover that also loses a standby, and what mbsync makes of the changes that it loses.
 
-use cluster_tests::cluster::{Cluster, SECOND_SITE};
+use std::time::Duration;
+
+use cluster_tests::cluster::{Cluster, SECOND_SITE, timed};
 use cluster_tests::mbsync::Mbsync;
-use cluster_tests::{Imap, Scratch, Server, ServerOptions, mail, wait};
+use cluster_tests::{Imap, Scratch, Server, ServerOptions, lmtp, mail, wait};
 use serde_json::Value;
 
 use super::super::disaster::small;
@@ -157,6 +159,22 @@ fn assert_only_partly_served(cluster: &Cluster, node: &Server, closed: &str) {
     );
 }
 
+/// A router would otherwise retry for 30 seconds.
+fn assert_nobody_waits_for_the_restore(cluster: &Cluster, users: &[String], closed: &str) {
+    let limit = Duration::from_secs(20);
+    for user in users {
+        let (_, took) = timed(|| Imap::try_login(cluster.access(), user).is_ok());
+        assert!(took < limit, "{user}: {took:?}");
+    }
+    let large = mail::incompressible_message("Deferred", 100_000);
+    let (replies, took) = timed(|| lmtp::deliver(cluster.access().lmtp, &[closed.to_owned()], &large));
+    let replies = replies.expect("a dialogue");
+    assert!(
+        replies[0].starts_with('4') && took < limit,
+        "{replies:?}, {took:?}"
+    );
+}
+
 #[test]
 fn a_group_without_a_standby_is_restored_while_the_others_serve() {
     let scratch = Scratch::new();
@@ -203,6 +221,7 @@ fn a_group_without_a_standby_is_restored_while_the_others_serve() {
     let node = &cluster.nodes[survivor];
     await_problem(node, "closed until their restore");
     assert_only_partly_served(&cluster, node, closed[0]);
+    assert_nobody_waits_for_the_restore(&cluster, &users, closed[0]);
     assert!(
         node.admin_ok(&["group", "show", &(3 - lost).to_string()])
             .contains("leader")

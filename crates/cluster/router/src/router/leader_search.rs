@@ -180,10 +180,9 @@ impl<'a> LeaderSearch<'a> {
             gate.mark_down(group, cause.clone());
         }
         drop(place);
-        // A group that a takeover has lost is being restored from the backup, which takes longer than any caller waits.
-        if self.router.routes().layout.lost.contains(&group) {
-            return Err(final_error(cause, self.is_uncertain));
-        }
+        self.router
+            .check_not_lost(group)
+            .map_err(|error| final_error(error, self.is_uncertain))?;
         let end = self.attempts.end_of_patience(gate.down_since());
         let turn = self.router.await_turn(&gate, self.attempts);
         let paused = match end {

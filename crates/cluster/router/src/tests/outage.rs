@@ -5,16 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
+use mailstore::ports::StorageNode;
 use mailstore::{AccountId, GroupId, Outage, StoreError};
 use parking_lot::Mutex;
 use throttle::WaitCounts;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::fake::FakeNode;
-use crate::Router;
+use super::fake::{FakeNode, STEP};
 use crate::deferral::AWAITED;
 use crate::group_gate::Subscription::{self, Registration, Watch};
+use crate::upload::{SpooledUpload, Target};
+use crate::{Layout, Router};
 
 const DOWN: StoreError = StoreError::Unavailable(Outage::Unreachable);
 const GROUP: GroupId = GroupId(1);
@@ -254,4 +256,25 @@ async fn deferred_address_fails_at_once_and_counts_as_no_wait() {
     let refused = router.at_leader(GROUP, |_| async { Err::<(), _>(AWAITED) }).await;
     assert_eq!((refused, began.elapsed()), (Err(AWAITED), Duration::ZERO));
     assert_eq!(router.retry_waits().total(), WaitCounts::default());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_group_is_asked_once_by_a_call_an_upload_and_a_call_through_another_node() {
+    let node = Arc::new(FakeNode::following(Vec::new()));
+    let router = super::router(&[&node]);
+    let outer = super::router(&[&Arc::new(FakeNode::leading())]);
+    let name = "node-0".to_owned();
+    let mut layout = Layout::initial(std::slice::from_ref(&name), 4, 1).expect("a layout");
+    layout.lost.insert(GROUP);
+    let node: Arc<dyn StorageNode> = node;
+    router.adopt(layout, [(name, node)].into());
+    let call = || router.at_leader(GROUP, |node| async move { node.accounts(GROUP).await.map(drop) });
+
+    let began = tokio::time::Instant::now();
+    assert_eq!(call().await, Err(AWAITED));
+    assert_eq!(outer.at_leader(GroupId(2), |_| call()).await, Err(AWAITED));
+    let upload = SpooledUpload::begin(router.clone(), Target::Group(GROUP, None), 1).await;
+    assert_eq!(upload.map(drop), Err(AWAITED));
+    assert_eq!(began.elapsed(), STEP);
+    assert_eq!(outer.retry_waits().total(), WaitCounts::default());
 }
