@@ -104,8 +104,10 @@ impl Replicas {
         let moving = slots.moving;
         let here = self.subjects_in(group, slots.slots.clone(), move |rows| {
             let arrival = read::arrival(rows)?.filter(|arrival| arrival.move_id == moving);
-            let complete = arrival.filter(|arrival| arrival.complete);
-            let has_rows = arrival.is_some() || read::exists(rows)?;
+            let exists = read::exists(rows)?;
+            // A complete copy of an empty subject leaves only its progress, which is neither a surplus nor a base for changes.
+            let complete = arrival.filter(|arrival| arrival.complete && exists);
+            let has_rows = exists || arrival.is_some_and(|arrival| !arrival.complete);
             Ok((complete.map(|arrival| arrival.source_index), has_rows))
         });
         let here = here.await?.into_iter();

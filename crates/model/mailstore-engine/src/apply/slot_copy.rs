@@ -33,7 +33,7 @@ pub(super) fn apply(
     Ok(Applied::without_events(reply))
 }
 
-/// Installs one chunk of a copy. The copy of an empty subject leaves no rows.
+/// Installs one chunk of a copy. The copy of an empty subject leaves no rows, except its progress if copies are ordered.
 fn install(
     rows: &mut dyn Rows,
     index: u64,
@@ -81,7 +81,8 @@ fn install(
     for (key, value) in values {
         rows.put(key, value);
     }
-    if !is_empty {
+    // Without this row, a delayed chunk could bring back a subject that the source has deleted.
+    if piece.is_ordered || !is_empty {
         let arrival = InstallProgress {
             move_id: piece.move_id,
             copy: piece.copy,

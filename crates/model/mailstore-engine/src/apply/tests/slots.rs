@@ -256,6 +256,29 @@ fn ordered_copy_does_not_replace_a_later_one_of_its_move() {
 }
 
 #[test]
+fn ordered_copy_does_not_bring_back_a_subject_that_a_later_one_has_found_empty() {
+    let install = |copy, rows: &[(&'static [u8], &'static [u8])]| {
+        RowsCommand::Install(InstallRows {
+            copy,
+            is_ordered: true,
+            ..piece(0, true, rows)
+        })
+    };
+    let exists = |group: &Group| read::exists(&group.rows).expect("intact rows");
+    let mut target = Group::new(MemoryRows::new());
+    assert_eq!(target.step(5, ACCEPT), DONE);
+    assert_eq!(target.rows_command(install(76, &[(b"\x03a", b"1")])), DONE);
+    assert_eq!(target.rows_command(install(78, &[])), DONE);
+    assert_eq!(
+        target.rows_command(install(77, &[(b"\x03a", b"2")])),
+        Err(Rejection::DecisionConflict)
+    );
+    assert!(!exists(&target));
+    assert_eq!(target.rows_command(install(79, &[(b"\x03a", b"3")])), DONE);
+    assert!(exists(&target), "the source has created it again");
+}
+
+#[test]
 fn amendment_changes_only_its_rows_of_the_complete_copy_that_it_names() {
     let amend = |base, removed: &'static [u8]| {
         let removed = vec![Bytes::from_static(removed)];
