@@ -275,10 +275,13 @@ groups:
             At this rate, {{ $labels.job }} will miss its 30-day objective of 99.9% for {{ $labels.path }}.
           runbook_url: docs/runbooks/PathErrorBurn.md
       # The work that reaches each path. Lookups go on while the MTA delivers nothing, so `receiving` counts recipients.
-      # Their counter is absent until the first one.
+      # Rejected ones may be lookups too, such as Exim's callouts. The counter is absent until the first recipient.
       - record: path:facteur_work:rate5m
         expr: >-
-          label_replace(sum by (namespace, job) (rate(facteur_lmtp_recipients_total[5m])), "path", "receiving", "", "")
+          label_replace(
+            sum by (namespace, job) (rate(facteur_lmtp_recipients_total{outcome!="rejected"}[5m])),
+            "path", "receiving", "", ""
+          )
           or sum by (namespace, job, path) (rate(facteur_answers_total{path!="receiving"}[5m]))
           or 0 * path:facteur_answers:rate5m
       # 1 if a path was busy for nine tenths of the last hour, otherwise 0.

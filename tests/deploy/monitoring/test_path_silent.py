@@ -83,6 +83,8 @@ def test_silent_path_pages_until_work_returns_although_lookups_go_on(repository:
     inputs = [
         recipients("a", traffic, 3),
         answers("a", "receiving", office, 3),
+        # Exim's callouts for spam to unknown addresses.
+        counter('facteur_lmtp_recipients_total{job="a", outcome="rejected"}', office, 3),
         *(answers("a", path, traffic, 3) for path in others),
         # The only proxy restarts during the outage.
         proxies("a", 3, lambda minute: minute != start + 30),
