@@ -238,6 +238,8 @@ fn hung_services_and_a_hung_node_do_not_hang_the_doctor() {
             .contains("nothing could be checked: the connected node did not respond"),
         "{report}"
     );
+    let advice = report["problems"][0]["advice"].to_string();
+    assert!(advice.contains("CPU limit"), "{report}");
 }
 
 #[test]

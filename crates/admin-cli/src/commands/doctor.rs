@@ -134,7 +134,11 @@ pub(crate) fn explain_failure(
         Err(error) if matches!(error.exit(), Exit::Unavailable | Exit::TemporaryFailure) => error,
         Err(_) => return outcome,
     };
-    let advice = "Check that the storage node is running, or ask another one with --server.";
+    let advice = if matches!(error, CliError::NoResponse(_)) {
+        "The node may be hung, or too short of CPU to respond. Check its CPU limit, its load and its log, or ask another one with --server."
+    } else {
+        "Check that the storage node is running, or ask another one with --server."
+    };
     let text = format!("nothing could be checked: {}", error.line());
     let command = host::pod().map_or_else(
         || "systemctl status facteur".to_owned(),
