@@ -212,13 +212,23 @@ impl ForwardingCommand {
     /// Returns whether it has a target with a binding.
     #[must_use]
     pub fn has_bindings(&self) -> bool {
-        let any = |targets: &BoundTargets| targets.iter().any(|target| target.binding != Binding::Unbound);
+        matches!(self, Self::Rebind(_)) || self.has_target(|target| target.binding != Binding::Unbound)
+    }
+
+    /// Returns whether it has a lapsed target, which needs feature level 16.
+    #[must_use]
+    pub fn has_lapsed_target(&self) -> bool {
+        self.has_target(|target| target.binding == Binding::Lapsed)
+    }
+
+    fn has_target(&self, is_wanted: fn(&Target) -> bool) -> bool {
+        let any = |targets: &BoundTargets| targets.iter().any(is_wanted);
         match self {
             Self::SetForward(Forward { targets, .. }) | Self::MakeTeam { targets, .. } => any(targets),
             Self::ChangeTargets(change) | Self::ChangeForward { change, .. } => {
                 any(&change.added) || any(&change.removed)
             }
-            Self::Rebind(_) => true,
+            Self::Rebind(pairs) => pairs.iter().any(|(from, to)| is_wanted(from) || is_wanted(to)),
             Self::SetVacation(_) | Self::SwapVacation(_) | Self::MarkAsTarget => false,
         }
     }

@@ -26,10 +26,13 @@ pub enum Binding {
     /// A user of another server, or of a passthrough backend. It is bound if it gets an account here.
     Elsewhere,
     /// Nobody yet, or the catch-all of its owner's domain. In that domain, a team's target is bound to the first holder of the
-    /// address, and a forward's is orphaned then.
+    /// address, and a forward's lapses then.
     Pending,
     /// Nobody, until it is set again.
     Orphaned,
+    /// Likewise, for a forward's pending target whose address has got a holder since. That concerns the forward's owner, and not the
+    /// operator. Below feature level 16, such a target is orphaned.
+    Lapsed,
     /// An account or team address.
     Account {
         /// The account.
@@ -37,6 +40,14 @@ pub enum Binding {
         /// The detail of a subaddress.
         detail: Option<String>,
     },
+}
+
+impl Binding {
+    /// Returns whether it stands for nobody until the target is set again.
+    #[must_use]
+    pub fn is_inactive(&self) -> bool {
+        matches!(self, Self::Orphaned | Self::Lapsed)
+    }
 }
 
 impl From<Address> for Target {
@@ -52,7 +63,11 @@ impl Target {
     pub fn account(&self) -> Option<AccountId> {
         match self.binding {
             Binding::Account { id, .. } => Some(id),
-            Binding::Unbound | Binding::Elsewhere | Binding::Pending | Binding::Orphaned => None,
+            Binding::Unbound
+            | Binding::Elsewhere
+            | Binding::Pending
+            | Binding::Orphaned
+            | Binding::Lapsed => None,
         }
     }
 
@@ -86,9 +101,9 @@ impl From<&BoundTargets> for TargetList {
             addresses
         };
         Self {
-            targets: listed(|binding| *binding != Binding::Orphaned),
+            targets: listed(|binding| !binding.is_inactive()),
             pending: listed(|binding| *binding == Binding::Pending),
-            inactive: listed(|binding| *binding == Binding::Orphaned),
+            inactive: listed(Binding::is_inactive),
         }
     }
 }

@@ -11,7 +11,6 @@ use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, AclEntry, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::{Grantee, Rights};
-use mailstore::target::Binding;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use router::Listing;
@@ -145,7 +144,7 @@ impl AccountRouter {
             .look_up_targets(account, &info.forwarding.forward.targets)
             .await;
         targets.retain(|FoundTarget { target, .. }| {
-            target.binding != Binding::Orphaned && DomainName::of(&target.address) != domain
+            !target.binding.is_inactive() && DomainName::of(&target.address) != domain
         });
         Ok(targets)
     }

@@ -18,6 +18,7 @@ use mailstore::query::AccountInfo;
 use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 use tokio::time::{Instant, timeout_at};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
@@ -257,7 +258,7 @@ impl AccountRouter {
             let is_foreign = DomainName::of(&target.address) != DomainName::of(&owner.address);
             let reach = match target.binding {
                 Binding::Account { id, .. } => Reach::Account(id),
-                Binding::Orphaned => Reach::Nobody,
+                Binding::Orphaned | Binding::Lapsed => Reach::Nobody,
                 // A copy for the address could reach a later holder, whom only a team's target may stand for.
                 Binding::Pending if is_foreign || !owner.is_team() => Reach::Nobody,
                 Binding::Pending | Binding::Unbound | Binding::Elsewhere => Reach::Unknown,
@@ -271,7 +272,7 @@ impl AccountRouter {
     async fn update_target(&self, owner: &Account, target: &mut Target) -> Result<Holder, StoreError> {
         let is_unbound = match target.binding {
             Binding::Account { id, .. } => return self.follow_account(id, target).await,
-            Binding::Orphaned => return Ok(Holder::Nobody),
+            Binding::Orphaned | Binding::Lapsed => return Ok(Holder::Nobody),
             Binding::Pending if !self.is_in_domain_of(&owner.address, &target.address).await? => {
                 return Ok(Holder::Nobody);
             }
@@ -281,7 +282,11 @@ impl AccountRouter {
         let holder = self.holder_of_target(&target.address).await?;
         if target.binding == Binding::Pending && !owner.is_team() && matches!(holder, Holder::Account(..)) {
             // The address may be a typing error, and its new holder a stranger.
-            target.binding = Binding::Orphaned;
+            target.binding = if self.check_finalized(FeatureLevel::LAPSED_TARGETS).is_ok() {
+                Binding::Lapsed
+            } else {
+                Binding::Orphaned
+            };
             return Ok(Holder::Nobody);
         }
         target.binding = match &holder {

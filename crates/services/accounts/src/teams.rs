@@ -177,7 +177,7 @@ impl AccountRouter {
     ) -> Result<BoundTargets, StoreError> {
         let reached = match target.binding {
             Binding::Account { id, .. } => Reached::Account(id),
-            Binding::Orphaned => Reached::Nobody,
+            Binding::Orphaned | Binding::Lapsed => Reached::Nobody,
             Binding::Unbound | Binding::Elsewhere | Binding::Pending => {
                 let found = Box::pin(self.would_reach(&target.address.into(), address)).await;
                 found.map_err(|_| NO_LOOKUP)?

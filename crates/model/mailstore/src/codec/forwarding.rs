@@ -45,6 +45,7 @@ impl From<&Target> for proto::Target {
             Binding::Elsewhere => WireBinding::Elsewhere(proto::Unit {}),
             Binding::Pending => WireBinding::Pending(proto::Unit {}),
             Binding::Orphaned => WireBinding::Orphaned(proto::Unit {}),
+            Binding::Lapsed => WireBinding::Lapsed(proto::Unit {}),
             Binding::Account { id, detail } => WireBinding::Account(proto::TargetAccount {
                 id: bytes_of(&id.0),
                 detail: detail.clone(),
@@ -71,6 +72,7 @@ impl TryFrom<proto::Target> for Target {
                 WireBinding::Elsewhere(_) => Binding::Elsewhere,
                 WireBinding::Pending(_) => Binding::Pending,
                 WireBinding::Orphaned(_) => Binding::Orphaned,
+                WireBinding::Lapsed(_) => Binding::Lapsed,
                 WireBinding::Account(account) => Binding::Account {
                     id: account_id(&account.id)?,
                     detail: account.detail,

@@ -269,6 +269,22 @@ async fn stored_addresses_are_bound_without_any_mail_and_orphans_are_reported() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn forward_whose_target_is_created_later_is_inactive_but_no_orphan() {
+    let mut office = Office::new().await;
+    forward(&office, ANNA, &[ANNE], true).await.expect("a forward");
+    office.join(ANNE).await;
+    assert_eq!(office.listed(ANNA).await, ["", "", ANNE]);
+    office.wait(Duration::from_mins(6)).await;
+    assert_eq!(office.world.first_running().node.orphaned_targets(), [""; 0]);
+    office.send("A", &[ANNA]).await;
+    assert_eq!(office.stored(&[ANNA, ANNE]).await, [1, 0]);
+
+    forward(&office, ANNA, &[ANNE], true).await.expect("set again");
+    office.send("B", &[ANNA]).await;
+    assert_eq!(office.stored(&[ANNA, ANNE]).await, [2, 1]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn forward_does_not_cross_a_border_or_evade_a_switch() {
     let office = Office::new().await;
     forward(&office, ANNA, &[BEN], true).await.expect("a forward");

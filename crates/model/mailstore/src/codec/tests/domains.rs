@@ -249,7 +249,8 @@ fn target() -> impl Strategy<Value = Target> {
             Binding::Unbound,
             Binding::Elsewhere,
             Binding::Pending,
-            Binding::Orphaned
+            Binding::Orphaned,
+            Binding::Lapsed
         ]),
         (account_id(), any::<Option<String>>()).prop_map(|(id, detail)| Binding::Account { id, detail }),
     ];
