@@ -48,6 +48,9 @@ pub enum Command {
     /// Run the server until SIGTERM or SIGINT
     #[command(after_help = examples::SERVE)]
     Serve(ServeArguments),
+    /// Try a server with sample mail and customers, on loopback addresses only; the same as `serve --demo`
+    #[command(after_help = examples::DEMO)]
+    Demo(DemoArguments),
     /// Validate, show and document settings
     #[command(subcommand, after_help = examples::CONFIG)]
     Config(ConfigCommand),
@@ -117,6 +120,19 @@ pub struct ServeArguments {
     /// Run only this role; repeatable [default: all]
     #[arg(long, value_name = "ROLE", value_parser = role)]
     pub role: Vec<Role>,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub struct DemoArguments {
+    /// Number of storage nodes, each a separate process, 1 to 9 [with --proxies: 3]
+    #[arg(long, value_name = "COUNT")]
+    pub nodes: Option<u32>,
+    /// Number of proxies, 1 to 9 [with --nodes: 2]
+    #[arg(long, value_name = "COUNT")]
+    pub proxies: Option<u32>,
+    /// Also start a second site with as many storage nodes
+    #[arg(long)]
+    pub second_site: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -390,6 +406,18 @@ impl SettingsArguments {
             overrides.push(Override::new("server.data_dir", directory, "--data-dir"));
         }
         overrides
+    }
+}
+
+impl From<DemoArguments> for ServeArguments {
+    fn from(demo: DemoArguments) -> Self {
+        Self {
+            demo: true,
+            nodes: demo.nodes,
+            proxies: demo.proxies,
+            second_site: demo.second_site,
+            ..Self::default()
+        }
     }
 }
 

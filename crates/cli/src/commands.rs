@@ -38,6 +38,7 @@ pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
         Command::Import(import) => return migrate::import(&settings, &import),
         Command::Export(export) => return migrate::export(&settings, &export),
         Command::Serve(serve) => serve::run(&settings, &serve, &build)?,
+        Command::Demo(demo) => serve::run(&settings, &demo.into(), &build)?,
         Command::Config(command) => config::run(&settings, &command)?,
         Command::Pki(command) => pki::run(&settings, command)?,
         Command::Sieve(SieveCommand::OfUsers(command)) => {

@@ -12,9 +12,9 @@ struct Demo {
 }
 
 impl Demo {
-    fn start(scratch: &Scratch, data: &Path, log: &str) -> Self {
+    fn start(scratch: &Scratch, words: &[&str], data: &Path, log: &str) -> Self {
         let mut command = Command::new(binary::path());
-        command.args(["serve", "--demo", "--data-dir"]).arg(data);
+        command.args(words).arg("--data-dir").arg(data);
         let process = Process::start(&mut command, &scratch.join(log));
         wait::until("the demo's output", || {
             let output = process.output();
@@ -65,7 +65,9 @@ impl Demo {
 fn demo_examples_work_and_survive_restart() {
     let scratch = Scratch::new();
     let data = scratch.join("data");
-    let demo = Demo::start(&scratch, &data, "first.log");
+    let demo = Demo::start(&scratch, &["demo"], &data, "first.log");
+    let output = demo.process.output();
+    assert!(!output.starts_with('{') && !output.contains("audit"), "{output}");
     let first = demo.lines();
     assert!(first.iter().all(|line| !line.is_empty()), "{first:#?}");
     assert!(
@@ -77,7 +79,7 @@ fn demo_examples_work_and_survive_restart() {
     let link = demo.line("console: https://");
     assert_eq!(whoami(&scratch, &data, &link), "200");
     demo.stop();
-    let demo = Demo::start(&scratch, &data, "second.log");
+    let demo = Demo::start(&scratch, &["serve", "--demo"], &data, "second.log");
     assert_eq!(
         whoami(&scratch, &data, &link),
         "401",

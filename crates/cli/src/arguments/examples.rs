@@ -7,6 +7,11 @@ Examples:
   facteur serve --demo
   facteur serve --demo --nodes 3 --proxies 2 --data-dir facteur-cluster";
 
+pub const DEMO: &str = "\
+Examples:
+  facteur demo
+  facteur demo --nodes 3 --proxies 2 --data-dir facteur-cluster";
+
 pub const CONFIG: &str = "\
 Examples:
   facteur config sample > facteur.toml

@@ -13,6 +13,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         "Run a server",
         &[
             "serve",
+            "demo",
             "config",
             "pki",
             "encryption",
@@ -44,7 +45,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
 ];
 
 const FIRST_STEPS: &str = "  \
-facteur serve --demo     Try a server with sample mail
+facteur demo             Try a server with sample mail
   facteur config sample    Print a settings file for a real server
   facteur doctor           Check a running server, and print a fix for each problem
   facteur help <COMMAND>   Show the options and examples of a command

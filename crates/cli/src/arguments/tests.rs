@@ -12,6 +12,7 @@ use super::*;
 /// must be classified here.
 const COMMANDS: &str = "\
 serve
+demo
 config: check show sample reference
 pki: init issue renew replace secret
 sieve: test check list get put* activate deactivate delete*
@@ -174,6 +175,7 @@ fn help_examples_parse() {
     let program = Arguments::command();
     for name in [
         "serve",
+        "demo",
         "config",
         "pki",
         "sieve",

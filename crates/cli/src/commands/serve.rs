@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use host::exit::Failure;
+use host::exit::{Exit, Failure};
 use server::{Build, Greeter, ServeOptions};
 
 use crate::arguments::{ServeArguments, SettingsArguments};
@@ -15,6 +15,10 @@ use crate::{commands, demo};
 /// Returns the cause of a failed startup or of an abnormal exit.
 pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build) -> Result<(), Failure> {
     let warning = (!build.is_optimised).then_some(server::UNOPTIMISED_WARNING);
+    if serve.demo && arguments.config.is_some() {
+        let refusal = Failure::new(Exit::Usage, "the demo writes its own settings file");
+        return Err(refusal.advise("leave out --config, and change settings with --set"));
+    }
     if let Some(size) = demo::DemoSize::of(serve)? {
         return demo::cluster::run(arguments, size, warning);
     }

@@ -16,6 +16,7 @@ use crate::commands;
 pub(super) const SETTINGS_FILE: &str = "demo.toml";
 /// A file that exists in every data directory that a server has used.
 pub(super) const USED_FILE: &str = "layout";
+const AUDIT_LOG_FILE: &str = "audit.log";
 /// Attempts to find a port that is free on both IPv4 and IPv6.
 const ATTEMPTS_MAX: usize = 20;
 
@@ -47,10 +48,18 @@ pub fn prepare(
         }
         make(directory, &file, ports)?;
     }
-    Ok(SettingsArguments {
+    let mut prepared = SettingsArguments {
         config: Some(file),
         ..arguments.clone()
-    })
+    };
+    if settings.log.audit_log_file.is_none() {
+        // The terminal is for the banner. A path in the settings file would not follow a moved directory.
+        let path = directory.join(AUDIT_LOG_FILE).display().to_string();
+        prepared
+            .assignments
+            .insert(0, ("log.audit_log_file".to_owned(), path));
+    }
+    Ok(prepared)
 }
 
 fn make(directory: &Path, file: &Path, reserved: &mut ReservedPorts) -> Result<(), Failure> {

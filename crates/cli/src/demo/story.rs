@@ -1,7 +1,7 @@
-//! The customers of a new demo, with the requests that a help desk gets: a stolen account, a full one, and deleted mail.
-
-use std::collections::BTreeMap;
-use std::time::Duration;
+//! The customers of a new demo, with the requests that a help desk gets: a stolen account, a full one, deleted mail, and phishing.
+//!
+//! The server dates the accounts and their history, so all events happen at the first start. No two large messages are equal, so the
+//! accounts add up to what the cluster stores.
 
 use accounts::AccountRouter;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -12,13 +12,11 @@ use mailstore::command::{AccountCommand, Command};
 use mailstore::flags::SystemFlag;
 use mailstore::forwarding::Forward;
 use mailstore::login::{AppPasswordName, LoginChange, Protocols};
-use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration, StoredBlob};
+use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration, TenantAdministration};
 use mailstore::support::{Actor, Attribution, HistoryItem, HistoryKind, Party};
-use mailstore::time::Timestamp;
 use mailstore::undelete::{Deletion, SelfServicePolicy, UndeleteCommand};
-use mailstore::{AccountId, GroupId, Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use server::Machine;
-use tokio::sync::Mutex;
 
 use super::account;
 use super::mail::{Destination, new_message};
@@ -26,6 +24,10 @@ use super::mail::{Destination, new_message};
 const CARELESS: &str = "anne.martin@brasserie.example";
 const STOLEN: &str = "luc.bernard@brasserie.example";
 const TEAM: &str = "contact@brasserie.example";
+const SHARED: &str = "orders@brasserie.example";
+const MEMBERS: [&str; 2] = ["camille.roux@brasserie.example", "hugo.petit@brasserie.example"];
+/// Has a real letter and a draft with the words of the phishing campaign in their subjects.
+const WARNED: &str = "mayor@town.example";
 const FULL: &str = "ines.costa@studio.example";
 const SUSPENDED: &str = "intern@studio.example";
 /// The customers without a problem, by domain.
@@ -43,7 +45,7 @@ const OTHERS: [(&str, &str); 3] = [
 ];
 /// From a range that is reserved for documentation, like the owners' addresses.
 const THIEF: &str = "203.0.113.66";
-const QUOTA_BYTES: u64 = 1 << 30;
+const QUOTA_BYTES: u64 = 10 << 20;
 const CONCURRENT_ACCOUNTS: usize = 8;
 
 /// Where the story plays. All of its accounts get the demo's password.
@@ -51,19 +53,15 @@ pub struct Stage<'a> {
     admin: &'a AccountRouter,
     delivery: &'a AccountRouter,
     password: &'a str,
-    /// The large message of each group. Copies of it fill the accounts, and take no space on the disk.
-    photos: Mutex<BTreeMap<GroupId, StoredBlob>>,
 }
 
 impl<'a> Stage<'a> {
     /// Takes a router that may administer, and one that may upload.
     pub fn new(admin: &'a AccountRouter, delivery: &'a AccountRouter, password: &'a str) -> Self {
-        let photos = Mutex::default();
         Self {
             admin,
             delivery,
             password,
-            photos,
         }
     }
 
@@ -73,23 +71,31 @@ impl<'a> Stage<'a> {
     ///
     /// Fails on a storage error.
     pub async fn tell(&self) -> Result<(), StoreError> {
-        self.lose_mail(self.add(CARELESS, 31).await?).await?;
-        self.steal(self.add(STOLEN, 58).await?).await?;
-        self.fill(self.add(FULL, 52).await?).await?;
-        let suspended = AccountSelector::Id(self.add(SUSPENDED, 2).await?.account);
+        self.lose_mail(self.add(CARELESS, 3).await?).await?;
+        self.steal(self.add(STOLEN, 9).await?).await?;
+        self.fill(self.add(FULL, 8).await?).await?;
+        let suspended = AccountSelector::Id(self.add(SUSPENDED, 1).await?.account);
         self.admin.account_suspend(&suspended, true).await?;
-        let members = [CARELESS, STOLEN].map(address);
-        unless_refused(self.admin.team_add(address(TEAM), members.into()).await)?;
+        let targets = [CARELESS, STOLEN].map(address);
+        unless_refused(self.admin.team_add(address(TEAM), targets.into()).await)?;
         let others = OTHERS
             .iter()
             .flat_map(|(domain, users)| users.split(' ').map(move |user| format!("{user}@{domain}")));
-        let others: Vec<_> = others.zip((1..=120).step_by(5)).collect();
-        let added =
-            stream::iter(others).map(|(user, number)| async move { self.add(&user, number).await.map(drop) });
-        added.buffer_unordered(CONCURRENT_ACCOUNTS).try_collect().await
+        let others: Vec<_> = others.zip(1..=u8::MAX).collect();
+        let added = stream::iter(others).map(|(user, number)| async move {
+            let destination = self.add(&user, number % 4 + 1).await?;
+            phish(destination, &user, number).await
+        });
+        added
+            .buffer_unordered(CONCURRENT_ACCOUNTS)
+            .try_collect::<()>()
+            .await?;
+        let shared = AccountSelector::Address(address(SHARED));
+        let members = MEMBERS.map(address).into();
+        unless_refused(self.admin.member_change(&shared, members, Vec::new()).await)
     }
 
-    /// Adds an account with this many large messages, and the logins of the last week.
+    /// Adds an account with this many large messages, and the logins of two devices.
     async fn add(&self, user: &str, photos: u8) -> Result<Destination<'a>, StoreError> {
         let destination = Destination {
             admin: self.admin,
@@ -99,27 +105,23 @@ impl<'a> Stage<'a> {
         if destination.has_mail("Archive").await? {
             return Ok(destination);
         }
-        let last = u64::from(photos % 30) + 1;
-        let logins = [
-            ("Thunderbird", "198.51.100", 150, last + 20),
-            ("iPhone Mail", "192.0.2", 120, last),
-        ];
-        let logins = logins.map(|(program, network, first, last)| {
+        let devices = [("Thunderbird", "198.51.100"), ("iPhone Mail", "192.0.2")];
+        let logins = devices.map(|(program, network)| {
             let actor = Actor {
                 program: program.to_owned(),
-                ..owner_at(&format!("{network}.{photos}"))
+                ..owner_at(&format!("{network}.{}", user.len()))
             };
-            tally(HistoryKind::Login, actor, first, last, first - last)
+            tally(HistoryKind::Login, actor, 1)
         });
         self.set_quota(destination.account, QUOTA_BYTES, logins.into())
             .await?;
-        let login = AccountCommand::ChangeLogin(LoginChange::RecordLogin(hours_ago(last)));
+        let login = AccountCommand::ChangeLogin(LoginChange::RecordLogin(Machine::timestamp()));
         destination.propose(Command::Account(login)).await?;
-        self.add_photos(destination, "Archive", photos).await?;
+        add_photos(destination, "Archive", photos).await?;
         Ok(destination)
     }
 
-    /// The change also takes these earlier logins and refusals into the history.
+    /// The change also takes these logins and refusals into the history.
     async fn set_quota(
         &self,
         account: AccountId,
@@ -144,24 +146,6 @@ impl<'a> Stage<'a> {
             .account_set_limits(&AccountSelector::Id(account), change)
             .await
             .map(drop)
-    }
-
-    async fn add_photos(
-        &self,
-        destination: Destination<'_>,
-        mailbox: &str,
-        count: u8,
-    ) -> Result<(), StoreError> {
-        let mut photos = self.photos.lock().await;
-        let group = self.admin.group_at(destination.account);
-        let stored = match photos.get(&group) {
-            Some(stored) => *stored,
-            None => destination.upload(&photo(), 240).await?,
-        };
-        photos.insert(group, stored);
-        drop(photos);
-        let messages = (0..count).map(|_| new_message(stored, 240, &[SystemFlag::Seen]));
-        destination.append(mailbox, messages.collect()).await
     }
 
     async fn lose_mail(&self, destination: Destination<'_>) -> Result<(), StoreError> {
@@ -195,8 +179,8 @@ impl<'a> Stage<'a> {
             ..thief.clone()
         };
         let break_in = vec![
-            tally(HistoryKind::LoginFailed, stranger, 75, 27, 412).with_detail("wrong password"),
-            tally(HistoryKind::Login, thief.clone(), 26, 0, 9),
+            tally(HistoryKind::LoginFailed, stranger, 41).with_detail("wrong password"),
+            tally(HistoryKind::Login, thief.clone(), 1),
         ];
         self.set_quota(destination.account, 2 * QUOTA_BYTES, break_in)
             .await?;
@@ -224,31 +208,60 @@ impl<'a> Stage<'a> {
         destination.deliver_to("Trash", "Trash", &[]).await?;
         destination.deliver_to("Archive", "INBOX", &[]).await?;
         if !destination.has_mail(FOLDER).await? {
-            self.add_photos(destination, FOLDER, 158).await?;
+            // The last one just exceeds the usual quota.
+            self.set_quota(destination.account, 2 * QUOTA_BYTES, Vec::new())
+                .await?;
+            add_photos(destination, FOLDER, 34).await?;
         }
-        let shown = self
-            .admin
-            .account_show(&AccountSelector::Id(destination.account))
-            .await?;
         let refused = HistoryItem {
             sender: "bookings@gallery.example".to_owned(),
-            ..tally(HistoryKind::OverQuota, Actor::default(), 49, 3, 6)
+            ..tally(HistoryKind::OverQuota, Actor::default(), 1)
         };
-        self.set_quota(
-            destination.account,
-            shown.account.usage.storage_bytes,
-            vec![refused],
-        )
-        .await
+        self.set_quota(destination.account, QUOTA_BYTES, vec![refused])
+            .await
     }
 }
 
-/// Returns a message of 2.4 MiB, with a plain blue picture of 760 by 800 pixels.
-fn photo() -> String {
+async fn add_photos(destination: Destination<'_>, mailbox: &str, count: u8) -> Result<(), StoreError> {
+    let mut messages = Vec::new();
+    for days in (1..=u32::from(count)).rev() {
+        let id = format!("{}.{}.{days}", destination.account, mailbox.len());
+        let stored = destination.upload(&photo(&id), days * 24).await?;
+        messages.push(new_message(stored, days * 24, &[SystemFlag::Seen]));
+    }
+    destination.append(mailbox, messages).await
+}
+
+/// Returns a message of 244 KiB, with a plain blue picture of 304 by 200 pixels.
+fn photo(id: &str) -> String {
     const HEADER: &str = "From: Photo Lab <lab@photos.example>\nDate: {date}\nSubject: Your picture\nMIME-Version: 1.0\n\
         Content-Type: image/bmp; name=picture.bmp\nContent-Disposition: attachment\nContent-Transfer-Encoding: base64\n\n\
-        Qk021RsAAAAAADYAAAAoAAAA+AIAACADAAABABgAAAAAAADVGwATCwAAEwsAAAAAAAAAAAAA\n";
-    HEADER.to_owned() + &("xFsf".repeat(19) + "\n").repeat(40 * 800)
+        Qk22yAIAAAAAADYAAAAoAAAAMAEAAMgAAAABABgAAAAAAIDIAgATCwAAEwsAAAAAAAAAAAAA\n";
+    let pixels = ("xFsf".repeat(19) + "\n").repeat(16 * 200);
+    format!("Message-ID: <{id}@photos.example>\n{HEADER}{pixels}")
+}
+
+/// Stores a customer's copy of the campaign. Each has its own subject and Message-ID.
+async fn phish(destination: Destination<'_>, user: &str, number: u8) -> Result<(), StoreError> {
+    let mut inbox = vec![include_str!("../../demo/phishing.eml")];
+    let mut drafts = Vec::new();
+    if user == WARNED {
+        inbox.push(include_str!("../../demo/phishing-warning.eml"));
+        drafts.push(include_str!("../../demo/phishing-draft.eml"));
+    }
+    let ticket = (4700 + u32::from(number)).to_string();
+    for (mailbox, texts) in [("INBOX", inbox), ("Drafts", drafts)] {
+        if texts.is_empty() || destination.has_mail(mailbox).await? {
+            continue;
+        }
+        let mut messages = Vec::new();
+        for text in texts {
+            let text = text.replace("{to}", user).replace("{number}", &ticket);
+            messages.push(new_message(destination.upload(&text, 0).await?, 0, &[]));
+        }
+        destination.append(mailbox, messages).await?;
+    }
+    Ok(())
 }
 
 fn owner_at(address: &str) -> Actor {
@@ -260,19 +273,16 @@ fn owner_at(address: &str) -> Actor {
     }
 }
 
-/// Returns what has happened `count` times, between two numbers of hours ago.
-fn tally(kind: HistoryKind, actor: Actor, first: u64, last: u64, count: u64) -> HistoryItem {
+/// Returns what has just happened `count` times.
+fn tally(kind: HistoryKind, actor: Actor, count: u64) -> HistoryItem {
+    let now = Machine::timestamp().0;
     HistoryItem {
-        time: hours_ago(first).0,
-        until: hours_ago(last).0,
+        time: now,
+        until: now,
         actor: Some(actor),
         count,
         ..kind.into()
     }
-}
-
-fn hours_ago(hours: u64) -> Timestamp {
-    Machine::timestamp().before(Duration::from_hours(hours))
 }
 
 fn address(text: &str) -> Address {
@@ -282,7 +292,7 @@ fn address(text: &str) -> Address {
 /// An earlier start may have made the change, or the settings may rule it out.
 fn unless_refused<T>(outcome: Result<T, StoreError>) -> Result<(), StoreError> {
     match outcome {
-        Ok(_) | Err(StoreError::Rejected(_)) => Ok(()),
+        Ok(_) | Err(StoreError::Rejected(_) | StoreError::Limit(_)) => Ok(()),
         Err(error) => Err(error),
     }
 }
