@@ -61,6 +61,7 @@ unreachable = {
     "POST /v1/me/secure",
     "POST /v1/accounts/{account}/mail/undo",
     "POST /v1/domains/{domain}/mail/undo",
+    "POST /v1/site/mail/undo",
     "DELETE /v1/accounts/{account}/sessions/{session}",
     "DELETE /v1/accounts/{account}/aliases/{alias}",
 }

@@ -167,7 +167,7 @@ async fn remove(
         mailbox: arguments.mailbox,
         is_marked_deleted: arguments.marked_deleted,
         is_duplicate: arguments.duplicates,
-        includes_subfolders: false,
+        ..MailSelection::default()
     };
     let id = arguments
         .id

@@ -1,16 +1,20 @@
 //! Calls that go to all nodes or all groups, and combine their responses.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mailstore::ids::SessionId;
-use mailstore::ports::{AccountSelector, BoxStream, NodeStatus, SessionInfo, TextIndexStatus};
+use futures::StreamExt;
+use mailstore::ids::{SLOT_COUNT, SessionId};
+use mailstore::ports::{AccountPage, AccountSelector, BoxStream, NodeStatus, SessionInfo, TextIndexStatus};
 use mailstore::query::AccountInfo;
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, GroupId, Slot, StoreError};
 
 use crate::listing::Listing;
 use crate::retry::is_no_response;
 use crate::router::Router;
 
+/// The fewest slots that a page of accounts lists at once.
+const LISTED_SLOTS_MIN: usize = 128;
 const PARTLY_KICKED: &str =
     "sessions were ended only on the nodes that responded, so repeat the command once the account is served";
 
@@ -34,16 +38,70 @@ impl Kicked {
     }
 }
 
+fn account_listing() -> Listing<AccountInfo, AccountId> {
+    Listing {
+        subject: "accounts",
+        concurrency: 1,
+        position: |info: &AccountInfo| (info.account.id.slot(), info.account.id),
+        list: Arc::new(|node, group| Box::pin(async move { node.accounts(group).await })),
+    }
+}
+
+/// Orders slots by their lowest bits. A new cluster deals its slots out in turn, so with 2, 4, 8 or 16 groups, and so on, those of one
+/// group are adjacent, and a page needs few groups.
+fn slot_rank(slot: Slot) -> u16 {
+    slot.0.reverse_bits()
+}
+
 impl Router {
     /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
     #[must_use]
     pub fn accounts_and_teams(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
-        self.list_groups(Listing {
-            subject: "accounts",
-            concurrency: 1,
-            position: |info: &AccountInfo| (info.account.id.slot(), info.account.id),
-            list: Arc::new(|node, group| Box::pin(async move { node.accounts(group).await })),
-        })
+        self.list_groups(account_listing())
+    }
+
+    /// Returns a page of all accounts, without team addresses, after an error for each unavailable group that it covers.
+    ///
+    /// The order depends only on the IDs, so an account that moves to another group between two pages is listed once.
+    pub async fn site_page(&self, page: AccountPage) -> Vec<Result<AccountInfo, StoreError>> {
+        let position = |id: AccountId| (slot_rank(id.slot()), id);
+        let after = page.after.map(position);
+        let limit = page.limit.and_then(|limit| usize::try_from(limit).ok());
+        let limit = limit.unwrap_or(usize::MAX);
+        let mut left: Vec<_> = (0..SLOT_COUNT).map(Slot).collect();
+        left.retain(|slot| after.is_none_or(|(first, _)| slot_rank(*slot) >= first));
+        left.sort_by_key(|slot| slot_rank(*slot));
+        let owners = self.slots();
+        let mut listed = Vec::new();
+        let mut found = BTreeMap::new();
+        while !left.is_empty() && found.len() < limit {
+            // A group lists all its accounts, so the following slots of the same groups cost nothing more.
+            let first = left.iter().take(LISTED_SLOTS_MIN);
+            let groups: BTreeSet<_> = first.map(|slot| owners.group_of(*slot)).collect();
+            let end = left
+                .iter()
+                .position(|slot| !groups.contains(&owners.group_of(*slot)));
+            let end = end.unwrap_or(left.len());
+            let slots: BTreeSet<_> = left.drain(..end).collect();
+            let mut accounts = self.list_slots(account_listing(), slots.clone());
+            while let Some(next) = accounts.next().await {
+                match next {
+                    Ok(info) => {
+                        let id = info.account.id;
+                        if !info.account.is_team() && slots.contains(&id.slot()) && Some(position(id)) > after
+                        {
+                            found.insert(position(id), info);
+                        }
+                    }
+                    Err(error) => listed.push(Err(error)),
+                }
+                if found.len() > limit {
+                    found.pop_last();
+                }
+            }
+        }
+        listed.extend(found.into_values().map(Ok));
+        listed
     }
 
     /// Lists the sessions of one account or of all, on the nodes that respond.

@@ -63,10 +63,19 @@ impl Router {
         T: Send + 'static,
         K: Ord + Clone + Send + 'static,
     {
+        self.list_slots(listing, (0..SLOT_COUNT).map(Slot).collect())
+    }
+
+    /// Lists the items of some slots, and asks only their groups. Without a topology, it yields the other items of those groups too.
+    pub(crate) fn list_slots<T, K>(&self, listing: Listing<T, K>, slots: BTreeSet<Slot>) -> Items<T>
+    where
+        T: Send + 'static,
+        K: Ord + Clone + Send + 'static,
+    {
         let progress = Progress {
             router: self.clone(),
             listing,
-            left: (0..SLOT_COUNT).map(Slot).collect(),
+            left: slots,
             owners: BTreeMap::new(),
             items: stream::empty().boxed(),
             last: BTreeMap::new(),

@@ -125,6 +125,15 @@ impl Mailbox {
         }
     }
 
+    /// Returns whether the quota counts it as Trash.
+    #[must_use]
+    pub fn is_trash(&self) -> bool {
+        // Clients delete to these top-level names when they ignore or do not find the `\Trash` attribute.
+        const NAMES: [&str; 3] = ["Trash", "Deleted Items", "Deleted Messages"];
+        let is_named = |name: &&str| self.name.as_str().eq_ignore_ascii_case(name);
+        self.special_use.contains(SpecialUse::TRASH) || NAMES.iter().any(is_named)
+    }
+
     /// Returns whether its messages are stored in other mailboxes. False for deleted messages, which have left theirs.
     #[must_use]
     pub fn is_saved_search(&self) -> bool {

@@ -18,7 +18,7 @@ mod generated {
 
 pub use generated::*;
 pub use history::{Ring, Tallies, TallyEviction, clipped};
-pub use removal::{InheritedFlags, RemoveMail, check_removal_id};
+pub use removal::{InheritedFlags, RemoveMail, SenderCounts, check_removal_id};
 
 use crate::account::Credentials;
 use crate::annotation::EntryName;

@@ -68,6 +68,7 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("POST", "/v1/accounts/{account}/mail/remove", Need::Handler),
     ("POST", "/v1/domains/{domain}/mail/remove", Need::Handler),
     ("POST", "/v1/me/mail/remove", Need::Handler),
+    ("POST", "/v1/site/mail/remove", Need::Handler),
     // Takes no ticket, or sets a password only with the current one.
     ("POST", "/v1/me/password", Need::Nothing),
     ("POST", "/v1/me/secure", Need::Nothing),
@@ -106,6 +107,7 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("POST", "/v1/domains/{domain}/mail/undo", Need::Nothing),
     ("POST", "/v1/me/deleted-mail/restore", Need::Nothing),
     ("PUT", "/v1/me/vacation", Need::Nothing),
+    ("POST", "/v1/site/mail/undo", Need::Nothing),
 ];
 
 /// How recently the caller has proved who they are. A password or a bearer token proves it with each request.

@@ -1,4 +1,4 @@
-//! Removes selected mail from an account or from a page of a domain's accounts, and undoes that.
+//! Removes selected mail from an account, or from a page of the accounts of a domain or of the site, and undoes that.
 
 use admin_access::Guard;
 use admin_access::reports::Removal;
@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use futures::TryStreamExt;
 use mailstore::StoreError;
 use mailstore::ports::{AccountPage, AccountScope, BoxStream, SupportAdministration};
-use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
+use mailstore::support::{MailSelection, RemovalRequest, RemovalSender, RemovalStep, SenderCounts};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -27,6 +27,10 @@ pub(crate) struct NewRemoval {
     message_id: Option<String>,
     /// A part of `From:`. Only for site administrators.
     sender: Option<String>,
+    /// Only from these senders, each exactly an `address` in the `senders` of a count. Only for site administrators.
+    #[serde(deserialize_with = "input::present")]
+    #[schema(min_items = 1, max_items = 500, nullable = false)]
+    exact_senders: Option<Vec<String>>,
     /// A part of `Subject:`. Only for site administrators.
     subject: Option<String>,
     /// Arrived at or after this time, in RFC 3339 format.
@@ -35,8 +39,12 @@ pub(crate) struct NewRemoval {
     before: Option<String>,
     /// A name, or a special use such as `\Junk`.
     mailbox: Option<String>,
-    /// Also the mailboxes below `mailbox`. Only for one account.
+    /// Only the mailboxes that the quota counts as Trash, which can be more than `\Trash`.
+    trash: bool,
+    /// Also the mailboxes below `mailbox` or `trash`. Only for one account.
     subfolders: bool,
+    /// Leave out `\Drafts`, `\Sent` and the mailboxes below them.
+    skip_drafts_and_sent: bool,
     /// Only messages with `\Deleted`.
     marked_deleted: bool,
     /// Only messages whose mailbox has an older one with the same content, which gets their flags.
@@ -62,8 +70,37 @@ pub(crate) struct RemovalName {
 pub(crate) struct RemovalPage {
     #[serde(flatten)]
     totals: Removal,
+    /// In a count with a condition on a header: all matches of the first 500 senders, ordered by address. Only for site administrators.
+    senders: Vec<MatchingSender>,
+    /// In a count: the size of the messages.
+    storage_bytes: u64,
+    /// In a count: the end of the selected period. Pass it on to the next page and to the removal, so that newer mail stays.
+    before: Option<String>,
     /// The `after` of the next page; `null` on the last one.
     next: Option<String>,
+}
+
+/// The matching messages of one sender.
+#[derive(Serialize, ToSchema)]
+struct MatchingSender {
+    /// The addresses in `From:`, in lower case, or its text if it has none.
+    address: String,
+    messages: u64,
+    /// Further ones that their owners have deleted.
+    withheld: u64,
+    /// Up to five of their subjects, which differ in more than their digits.
+    subjects: Vec<String>,
+}
+
+impl From<RemovalSender> for MatchingSender {
+    fn from(sender: RemovalSender) -> Self {
+        Self {
+            address: sender.address,
+            messages: sender.messages,
+            withheld: sender.withheld,
+            subjects: sender.subjects,
+        }
+    }
 }
 
 type Totals = Result<Json<RemovalPage>, Problem>;
@@ -75,21 +112,30 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(undo_removal))
         .routes(routes!(remove_domain_mail))
         .routes(routes!(undo_domain_removal))
+        .routes(routes!(remove_site_mail))
+        .routes(routes!(undo_site_removal))
 }
 
-fn page_of(path: &DomainPath, paging: &Paging) -> Result<AccountScope, Problem> {
-    Ok(AccountScope::Domain(
-        path.name()?,
-        AccountPage {
-            limit: Some(paging.limit()?.into()),
-            ..input::account_page(paging)?
-        },
-    ))
+fn account_page(paging: &Paging) -> Result<AccountPage, Problem> {
+    Ok(AccountPage {
+        limit: Some(paging.limit()?.into()),
+        ..input::account_page(paging)?
+    })
+}
+
+fn page_of(scope: &AccountScope) -> AccountPage {
+    match scope {
+        AccountScope::Domain(_, page) | AccountScope::SitePage(page) => *page,
+        AccountScope::Account(_) | AccountScope::Site => AccountPage::default(),
+    }
 }
 
 async fn remove(ports: &Guard, scope: &AccountScope, recency: Recency, new: NewRemoval) -> Totals {
     if new.evict && new.expect.is_some() {
         recency.require_presence()?;
+    }
+    if new.exact_senders.as_ref().is_some_and(Vec::is_empty) {
+        return Err(Problem::invalid("`exact_senders` must name at least one sender"));
     }
     let selection = MailSelection {
         message_id: new.message_id,
@@ -101,6 +147,9 @@ async fn remove(ports: &Guard, scope: &AccountScope, recency: Recency, new: NewR
         is_marked_deleted: new.marked_deleted,
         is_duplicate: new.duplicates,
         includes_subfolders: new.subfolders,
+        exact_senders: new.exact_senders.unwrap_or_default(),
+        skips_drafts_and_sent: new.skip_drafts_and_sent,
+        is_in_trash: new.trash,
     };
     let request = RemovalRequest {
         selection: Some(selection),
@@ -119,8 +168,7 @@ async fn remove(ports: &Guard, scope: &AccountScope, recency: Recency, new: NewR
 /// Fails if nothing is found in the whole scope. One page of several may well have nothing.
 async fn undo(ports: &Guard, scope: &AccountScope, name: RemovalName) -> Totals {
     let page = totals(ports.mail_undo(scope, name.id).await?, scope, false).await?;
-    let is_partial =
-        page.next.is_some() || matches!(scope, AccountScope::Domain(_, page) if page.after.is_some());
+    let is_partial = page.next.is_some() || page_of(scope).after.is_some();
     let Removal {
         messages,
         gone,
@@ -141,27 +189,54 @@ async fn totals(
     is_count: bool,
 ) -> Totals {
     let mut totals = Removal::default();
+    let mut senders = SenderCounts::default();
+    let mut storage_bytes = 0;
+    let mut before = None;
     let mut last = None;
-    while let Some(step) = steps.try_next().await? {
-        if let Some(failure) = step.failure.as_ref().filter(|_| step.account.is_empty()) {
+    // A page of the site goes on after a group that cannot be listed, and reports that as a failure.
+    let ends_at_gap = !matches!(scope, AccountScope::SitePage(_));
+    while let Some(mut step) = steps.try_next().await? {
+        if let Some(failure) = step
+            .failure
+            .as_ref()
+            .filter(|_| ends_at_gap && step.account.is_empty())
+        {
             // The end of the page is not known.
             return Err(Problem::unavailable(format!("{failure}; repeat the request")));
         }
         if step.is_count == is_count {
             last = Some(step.account.clone());
+            for sender in std::mem::take(&mut step.senders) {
+                senders.add(sender);
+            }
+            storage_bytes += step.size_bytes;
+            before = step.before;
             totals.add(step);
         }
     }
-    let is_full = matches!(scope, AccountScope::Domain(_, page) if page.limit == Some(totals.searched));
+    let is_full = page_of(scope).limit == Some(totals.searched);
     Ok(Json(RemovalPage {
         totals,
+        senders: senders
+            .into_list()
+            .into_iter()
+            .map(MatchingSender::from)
+            .collect(),
+        storage_bytes,
+        before: before.and_then(exact_time),
         next: last.filter(|_| is_full),
     }))
 }
 
+/// Keeps the milliseconds, unlike the other times of the API.
+fn exact_time(millis: u64) -> Option<String> {
+    let time = jiff::Timestamp::from_millisecond(i64::try_from(millis).ok()?).ok()?;
+    Some(time.to_string())
+}
+
 /// Count or remove selected mail of an account
 ///
-/// The messages become deleted mail. A help desk may select `\Trash`, `\Junk`, `marked_deleted` and `duplicates`.
+/// The messages become deleted mail. A help desk may select `trash`, `\Trash`, `\Junk`, `marked_deleted` and `duplicates`.
 #[utoipa::path(post, path = "/v1/accounts/{account}/mail/remove", tag = "support", params(AccountPath), request_body = NewRemoval,
     responses((status = 200, description = "The totals; see `failed`.", body = RemovalPage)))]
 async fn remove_mail(
@@ -173,7 +248,7 @@ async fn remove_mail(
     remove(&ports, &AccountScope::Account(path.selector()?), recency, new).await
 }
 
-/// Count or remove one's own `\Trash`, `\Junk`, `marked_deleted` or `duplicates`
+/// Count or remove one's own `trash`, `\Trash`, `\Junk`, `marked_deleted` or `duplicates`
 ///
 /// The messages become deleted mail.
 #[utoipa::path(post, path = "/v1/me/mail/remove", tag = "self-service", security(("password" = [])), request_body = NewRemoval,
@@ -210,7 +285,8 @@ async fn remove_domain_mail(
     recency: Recency,
     Body(new): Body<NewRemoval>,
 ) -> Totals {
-    remove(&ports, &page_of(&path, &paging)?, recency, new).await
+    let scope = AccountScope::Domain(path.name()?, account_page(&paging)?);
+    remove(&ports, &scope, recency, new).await
 }
 
 /// Undo a removal in a page of a domain's accounts
@@ -222,6 +298,33 @@ async fn undo_domain_removal(
     Query(paging): Query<Paging>,
     Body(name): Body<RemovalName>,
 ) -> Totals {
-    let scope = page_of(&path, &paging)?;
+    let scope = AccountScope::Domain(path.name()?, account_page(&paging)?);
+    undo(&ports, &scope, name).await
+}
+
+/// Count or remove selected mail in a page of all accounts
+///
+/// It covers accounts without a domain too, and needs the same conditions as for a domain. Only for site administrators.
+#[utoipa::path(post, path = "/v1/site/mail/remove", tag = "support", params(Paging), request_body = NewRemoval,
+    responses((status = 200, description = "The totals of the page; see `failed`.", body = RemovalPage)))]
+async fn remove_site_mail(
+    Admin(ports): Admin,
+    Query(paging): Query<Paging>,
+    recency: Recency,
+    Body(new): Body<NewRemoval>,
+) -> Totals {
+    let scope = AccountScope::SitePage(account_page(&paging)?);
+    remove(&ports, &scope, recency, new).await
+}
+
+/// Undo a removal in a page of all accounts
+#[utoipa::path(post, path = "/v1/site/mail/undo", tag = "support", params(Paging), request_body = RemovalName,
+    responses((status = 200, description = "The totals of the page; see `failed` and `gone`.", body = RemovalPage)))]
+async fn undo_site_removal(
+    Admin(ports): Admin,
+    Query(paging): Query<Paging>,
+    Body(name): Body<RemovalName>,
+) -> Totals {
+    let scope = AccountScope::SitePage(account_page(&paging)?);
     undo(&ports, &scope, name).await
 }

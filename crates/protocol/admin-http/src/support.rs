@@ -50,6 +50,8 @@ pub(crate) struct Mailbox {
     name: String,
     /// Such as `\Trash`.
     special_use: Vec<&'static str>,
+    /// Whether the quota counts it as Trash: it has `\Trash`, or a name to which clients delete, such as `Deleted Items`.
+    trash: bool,
     messages: u32,
     storage_bytes: u64,
     /// The messages with `\Deleted`, which many clients hide although they count against the quota.
@@ -111,6 +113,7 @@ fn sizes(tree: MailboxTree) -> Page<Mailbox> {
             .filter(|(one, _)| mailbox.special_use.contains(*one))
             .map(|(_, name)| name)
             .collect(),
+        trash: mailbox.is_trash(),
         messages: mailbox.messages,
         storage_bytes: mailbox.size_bytes,
         marked_deleted: mailbox.deleted,

@@ -11,6 +11,7 @@ use mailstore::ports::{AccountScope, Administration, BoxStream, TenantAdministra
 use mailstore::query::AccountInfo;
 use mailstore::support::{RemovalRequest, RemovalStep, check_removal_id};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use topology::FeatureLevel;
 
 use crate::AccountRouter;
 
@@ -38,6 +39,9 @@ impl AccountRouter {
             .check(!matches!(scope, AccountScope::Account(_)))
             .map_err(StoreError::limit)?;
         let selection = request.selection.get_or_insert_default();
+        if selection.has_exact_conditions() {
+            self.check_finalized(FeatureLevel::EXACT_REMOVALS)?;
+        }
         if let (AccountScope::Account(account), Some(_)) = (scope, &selection.mailbox) {
             let tree = self.mailbox_list(account).await?;
             if !tree
@@ -51,7 +55,7 @@ impl AccountRouter {
         }
         // Mail that arrives during the walks must not use up what the first one has counted.
         let end = self.now().0.max(selection.since.unwrap_or(0)).saturating_add(1);
-        selection.before.get_or_insert(end);
+        let before = Some(*selection.before.get_or_insert(end));
         let expected = request.expected;
         let removal = Arc::new(Removal {
             router: self.clone(),
@@ -66,8 +70,9 @@ impl AccountRouter {
                 Arc::new(move |account| Box::pin(Arc::clone(&counting).count(account))),
             )
             .await?;
-        let counts = counts.map_ok(|step| RemovalStep {
+        let counts = counts.map_ok(move |step| RemovalStep {
             is_count: true,
+            before,
             ..step
         });
         let Some(expected) = expected else {
@@ -128,6 +133,7 @@ impl AccountRouter {
                 .accounts_and_teams()
                 .try_filter(|info| ready(!info.account.is_team()))
                 .boxed(),
+            AccountScope::SitePage(page) => stream::iter(Box::pin(self.site_page(*page)).await).boxed(),
         };
         Ok(accounts
             .map(move |listed| step_of(listed, Arc::clone(&visit)))
@@ -175,6 +181,7 @@ impl Removal {
     async fn count(self: Arc<Self>, account: AccountId) -> Result<RemovalStep, StoreError> {
         let mut step = self.call(account, None).await?;
         if self.router.agent != Agent::Site {
+            step.senders.clear();
             for found in &mut step.matches {
                 found.sender.clear();
                 found.subject.clear();

@@ -303,6 +303,7 @@ fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
     let selection = removal.selection.clone().unwrap_or_default();
     let need = match &selection {
         MailSelection { sender: Some(_), .. } | MailSelection { subject: Some(_), .. } => Site,
+        MailSelection { exact_senders, .. } if !exact_senders.is_empty() => Site,
         MailSelection {
             message_id: Some(_), ..
         } => Provision,
@@ -322,7 +323,7 @@ fn for_scope(scope: &AccountScope) -> Need {
     match scope {
         AccountScope::Account(_) => Support,
         AccountScope::Domain(..) => Provision,
-        AccountScope::Site => Site,
+        AccountScope::Site | AccountScope::SitePage(_) => Site,
     }
 }
 
@@ -330,7 +331,7 @@ fn target_of(scope: &AccountScope) -> Target<'_> {
     match scope {
         AccountScope::Account(account) => Account(account),
         AccountScope::Domain(name, _) => Target::Domain(name),
-        AccountScope::Site => Target::Site,
+        AccountScope::Site | AccountScope::SitePage(_) => Target::Site,
     }
 }
 

@@ -119,7 +119,12 @@ pub(crate) fn describe_selection(selection: &MailSelection) -> String {
         selection.message_id.as_ref().map(|id| format!("Message-ID {id}")),
         selection.sender.as_ref().map(|_| "by sender".to_owned()),
         selection.subject.as_ref().map(|_| "by subject".to_owned()),
+        (!selection.exact_senders.is_empty()).then(|| "by exact sender".to_owned()),
         selection.mailbox.as_ref().map(|name| format!("mailbox {name}")),
+        selection.is_in_trash.then(|| "in Trash".to_owned()),
+        selection
+            .skips_drafts_and_sent
+            .then(|| "without Drafts and Sent".to_owned()),
         selection
             .is_marked_deleted
             .then(|| "marked as deleted".to_owned()),

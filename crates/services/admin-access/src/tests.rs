@@ -310,6 +310,10 @@ async fn only_the_site_selects_by_sender_or_subject() {
         (&all, "duplicate", &[DomainAdmin]),
         (&one, "id", &[DomainAdmin]),
         (&AccountScope::Site, "id", &[]),
+        (&AccountScope::SitePage(Default::default()), "id", &[]),
+        (&one, "trash", &[HelpDesk, DomainAdmin]),
+        (&one, "exact id", &[]),
+        (&one, "exact trash", &[]),
         (&one, "mailbox", &[]),
         (&one, "sender duplicate", &[]),
         (&one, "subject id", &[]),
@@ -321,6 +325,8 @@ async fn only_the_site_selects_by_sender_or_subject() {
             sender,
             subject,
             mailbox,
+            exact_senders: text().into_iter().filter(|_| fields.contains("exact")).collect(),
+            is_in_trash: fields.contains("trash"),
             is_duplicate: fields.contains("duplicate"),
             ..MailSelection::default()
         };

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use account_store::{GroupContent, Listed, ScanKind};
-use mail_message::entity::fields_named;
+use account_store::{GroupContent, Listed, ScanKind, listed_field};
+use mail_message::entity::{FieldAddress, fields_named};
 use mailstore::account::QuotaUsage;
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageRecord;
 use mailstore::name::MailboxName;
-use mailstore::support::{MailSelection, RemovalMatch};
+use mailstore::support::{MailSelection, RemovalMatch, RemovalSender, SenderCounts};
 use mailstore::{AccountId, MailboxId, StoreError, Uid, UidSet};
 use mailstore_engine::read::{self, Candidates};
 
@@ -20,8 +20,17 @@ use crate::service::SearchService;
 
 /// Number of messages of an account whose headers a preview shows.
 const PREVIEW_MESSAGES_MAX: usize = 100;
+/// Maximum length of the text that stands for a sender.
+const SENDER_CHARS_MAX: usize = 200;
 
 type Message = (FlagBits, MessageRecord);
+
+/// What the header of a message says about a selection.
+enum Verdict {
+    Match { sender: String, subject: String },
+    Mismatch,
+    Unreadable,
+}
 
 /// The messages of an account that match a selection.
 #[derive(Default)]
@@ -34,6 +43,8 @@ pub struct SelectedMail {
     pub unreadable: u64,
     /// The mailbox of deleted mail, with the matching messages that an undelete would restore.
     pub deleted: Option<(Mailbox, UidSet)>,
+    /// Who has sent the messages that were selected by a header.
+    pub senders: SenderCounts,
     /// The first of the messages that were selected by a header.
     samples: Vec<(MailboxName, MessageRecord)>,
 }
@@ -44,6 +55,29 @@ pub struct Selected {
     pub uid: Uid,
     /// For a duplicate, the message that stays, and the flags that only the duplicate has.
     pub original: Option<(Uid, FlagBits)>,
+}
+
+impl SelectedMail {
+    /// Counts a message of a mailbox, and returns whether it matches.
+    fn count(&mut self, mailbox: MailboxId, verdict: Verdict) -> bool {
+        match verdict {
+            Verdict::Match { sender, subject } => {
+                let is_deleted = mailbox == MailboxId::DELETED;
+                self.senders.add(RemovalSender {
+                    address: sender,
+                    messages: u64::from(!is_deleted),
+                    withheld: u64::from(is_deleted),
+                    subjects: vec![subject],
+                });
+                true
+            }
+            Verdict::Mismatch => false,
+            Verdict::Unreadable => {
+                self.unreadable += 1;
+                false
+            }
+        }
+    }
 }
 
 impl SearchService {
@@ -70,9 +104,12 @@ impl SearchService {
                 let verdicts = self
                     .match_headers(account, mailbox.id, selection, &messages)
                     .await?;
-                found.unreadable += verdicts.iter().filter(|verdict| verdict.is_none()).count() as u64;
                 let mut verdicts = verdicts.into_iter();
-                messages.retain(|_| verdicts.next().flatten() == Some(true));
+                messages.retain(|_| {
+                    verdicts
+                        .next()
+                        .is_some_and(|verdict| found.count(mailbox.id, verdict))
+                });
                 if mailbox.id == MailboxId::DELETED {
                     found.deleted = Some((mailbox, messages.iter().map(|(_, record)| record.uid).collect()));
                     continue;
@@ -142,14 +179,14 @@ impl SearchService {
         Ok(matches.collect())
     }
 
-    /// Returns whether each message matches; `None` for one that cannot be read.
+    /// Returns a verdict for each message.
     async fn match_headers(
         &self,
         account: AccountId,
         mailbox: MailboxId,
         selection: &MailSelection,
         messages: &[Message],
-    ) -> Result<Vec<Option<bool>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         let records: Vec<_> = messages.iter().map(|(_, record)| *record).collect();
         let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
         let owner = (self.store.group_of(account), account);
@@ -161,7 +198,7 @@ impl SearchService {
             verdicts.collect::<Result<Vec<_>, _>>()
         };
         let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
-        Ok(steps.all().await?.concat())
+        Ok(steps.all().await?.into_iter().flatten().collect())
     }
 }
 
@@ -169,11 +206,22 @@ fn verdict(
     content: &GroupContent,
     record: &MessageRecord,
     selection: &MailSelection,
-) -> Result<Option<bool>, StoreError> {
-    // A lost message reads as empty.
-    let judge = |header: &[u8]| (!header.is_empty() || record.size == 0).then(|| is_match(header, selection));
+) -> Result<Verdict, StoreError> {
+    let judge = |header: &[u8]| {
+        if header.is_empty() && record.size > 0 {
+            // A lost message reads as empty.
+            Verdict::Unreadable
+        } else if is_match(header, selection) {
+            Verdict::Match {
+                sender: exact_sender(header),
+                subject: listed_field(header, "subject"),
+            }
+        } else {
+            Verdict::Mismatch
+        }
+    };
     match Content::new(record.blob, content).with_header(judge) {
-        Err(StoreError::ContentUnavailable) => Ok(None),
+        Err(StoreError::ContentUnavailable) => Ok(Verdict::Unreadable),
         verdict => verdict,
     }
 }
@@ -193,6 +241,20 @@ fn is_match(header: &[u8], selection: &MailSelection) -> bool {
             .subject
             .as_ref()
             .is_none_or(|part| contains("subject", part))
+        && (selection.exact_senders.is_empty() || selection.exact_senders.contains(&exact_sender(header)))
+}
+
+/// Returns the addresses in `From:`, or else its text. A display name is left out, because it is what a forger imitates.
+fn exact_sender(header: &[u8]) -> String {
+    let addresses: Vec<_> = fields_named(header, "from")
+        .flat_map(|field| field.addresses())
+        .filter(|address| !address.domain.is_empty())
+        .map(|FieldAddress { local, domain }| format!("{local}@{domain}").to_lowercase())
+        .collect();
+    if addresses.is_empty() {
+        return listed_field(header, "from");
+    }
+    addresses.join(", ").chars().take(SENDER_CHARS_MAX).collect()
 }
 
 fn bare_id(text: &str) -> &str {

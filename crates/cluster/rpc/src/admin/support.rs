@@ -5,7 +5,7 @@ use mailstore::error::DecodeError;
 use crate::call::{Items, admin_service};
 use crate::generated::admin as proto;
 use crate::generated::admin::account_scope::Scope;
-use crate::wire::{OrDefault, Required, Wire};
+use crate::wire::{OrDefault, Required, Wire, messages};
 
 mailstore::support_calls!(admin_service {
     via calls;
@@ -19,12 +19,17 @@ mailstore::support_calls!(admin_service {
     mail_undo(scope, id) as Items = admin::MAIL_UNDO(MailUndoRequest { scope as Required, id });
 });
 
+messages! {
+    AccountPage => SitePage { after, limit };
+}
+
 impl Wire<proto::AccountScope> for AccountScope {
     fn into_wire(self) -> proto::AccountScope {
         let scope = match self {
             Self::Account(account) => Scope::Account(account.into_wire()),
             Self::Domain(name, page) => Scope::Domain((name, page).into_wire()),
             Self::Site => Scope::Site(proto::Done {}),
+            Self::SitePage(page) => Scope::SitePage(page.into_wire()),
         };
         proto::AccountScope { scope: Some(scope) }
     }
@@ -34,6 +39,7 @@ impl Wire<proto::AccountScope> for AccountScope {
             Scope::Account(account) => Wire::from_wire(account).map(Self::Account),
             Scope::Domain(domain) => Wire::from_wire(domain).map(|(name, page)| Self::Domain(name, page)),
             Scope::Site(_) => Ok(Self::Site),
+            Scope::SitePage(page) => Wire::from_wire(page).map(Self::SitePage),
         }
     }
 }

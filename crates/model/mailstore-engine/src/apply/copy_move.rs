@@ -29,7 +29,7 @@ pub(super) fn copy(
     let incoming = incoming(work, source, &states, target)?;
     // A copy of an already deleted message, or within Trash, deletes nothing.
     let deletes =
-        source != MailboxId::DELETED && source != target && trash::is_trash(&work.mailbox(target)?.mailbox);
+        source != MailboxId::DELETED && source != target && work.mailbox(target)?.mailbox.is_trash();
     if deletes && trash_allowance != QuotaUsage::default() {
         let added = QuotaUsage {
             storage_bytes: total_bytes(&incoming),
@@ -109,7 +109,7 @@ fn find(
     let target = work.name(target)?.mailbox.ok_or(Rejection::NoSuchMailbox)?;
     virtual_mailbox::check_real(work, target)?;
     // Trash collects the keywords of all mailboxes, which must not keep the user from deleting.
-    work.drops_keywords = work.has_policy && trash::is_trash(&work.mailbox(target)?.mailbox);
+    work.drops_keywords = work.has_policy && work.mailbox(target)?.mailbox.is_trash();
     let states = work.select(source, uids)?;
     let states = virtual_mailbox::current(work, source, states)?;
     if states.len() > COMMAND_MESSAGES_MAX {

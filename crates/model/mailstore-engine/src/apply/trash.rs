@@ -7,15 +7,6 @@
 use super::workspace::Workspace;
 use mailstore::account::QuotaUsage;
 use mailstore::error::Rejection;
-use mailstore::mailbox::{Mailbox, SpecialUse};
-
-/// Top-level names that clients delete to when they ignore or do not find the `\Trash` attribute.
-const TRASH_NAMES: [&str; 3] = ["Trash", "Deleted Items", "Deleted Messages"];
-
-pub(super) fn is_trash(mailbox: &Mailbox) -> bool {
-    let is_named = |name: &&str| mailbox.name.as_str().eq_ignore_ascii_case(name);
-    mailbox.special_use.contains(SpecialUse::TRASH) || TRASH_NAMES.iter().any(is_named)
-}
 
 /// Adds copies in Trash, or a short draft, to the account's usage, drawing on the allowance for whatever exceeds the quota.
 pub(super) fn charge(

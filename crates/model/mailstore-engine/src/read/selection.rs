@@ -155,7 +155,9 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
     // As for expiry, the age of mail in Trash or Junk counts from when it was put there.
     let is_by_save_date = selection.is_clutter() && !selection.has_header();
     let mut found = Vec::new();
-    let mut covered = selection.covered(mailboxes(rows)?);
+    let all = mailboxes(rows)?;
+    let skipped = selection.skipped(&all);
+    let mut covered = selection.covered(all);
     if selection.covers_deleted() {
         covered.extend(mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))?);
     }
@@ -177,6 +179,12 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
         if mailbox.id == MailboxId::DELETED {
             let hidden = hidden_uids(rows)?;
             messages.retain(|(_, record)| !hidden.contains(record.uid));
+            if !skipped.is_empty() {
+                let uids: UidSet = messages.iter().map(|(_, record)| record.uid).collect();
+                let origins = origins(rows, &uids)?;
+                messages
+                    .retain(|(_, record)| origins.get(&record.uid).is_none_or(|id| !skipped.contains(id)));
+            }
         }
         found.extend((!messages.is_empty()).then_some(Candidates { mailbox, messages }));
     }

@@ -24,6 +24,8 @@ pub enum AccountScope {
     Domain(DomainName, AccountPage),
     /// All.
     Site,
+    /// Some of all, in an order that depends only on their IDs.
+    SitePage(AccountPage),
 }
 
 port! {

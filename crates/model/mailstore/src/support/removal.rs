@@ -1,6 +1,8 @@
 //! The removal of selected mail by an administrator.
 
-use super::{MailSelection, RemovalRequest};
+use std::collections::BTreeMap;
+
+use super::{MailSelection, RemovalRequest, RemovalSender};
 use crate::flags::NamedFlags;
 use crate::ids::{MailboxId, UidValidity};
 use crate::mailbox::{Mailbox, SpecialUse};
@@ -10,6 +12,9 @@ use crate::undelete::SelfServicePolicy;
 
 const ID_BYTES_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 998;
+/// Maximum number of senders that a count lists, and that a selection names.
+const SENDERS_MAX: usize = 500;
+const SUBJECTS_MAX: usize = 5;
 
 /// Moves messages to the deleted mail. It is rejected with `OverQuota` if that would evict any, and with `DecisionConflict` if the
 /// mailbox is not as expected. Missing messages are skipped.
@@ -50,6 +55,40 @@ pub struct InheritedFlags {
     pub uids: UidSet,
     /// The flags that they lacked.
     pub flags: NamedFlags,
+}
+
+/// Adds up matching messages by sender.
+///
+/// It keeps the first senders in the order of their addresses. A sender that is among the first of a sum is so in each part, so every
+/// listed number is complete.
+#[derive(Default)]
+pub struct SenderCounts(BTreeMap<String, RemovalSender>);
+
+impl SenderCounts {
+    /// Adds some messages of a sender.
+    pub fn add(&mut self, new: RemovalSender) {
+        let known = self.0.entry(new.address.clone()).or_default();
+        known.address = new.address;
+        known.messages += new.messages;
+        known.withheld += new.withheld;
+        let pattern = |subject: &str| subject.replace(char::is_numeric, "");
+        for subject in new.subjects {
+            if known.subjects.len() < SUBJECTS_MAX
+                && known.subjects.iter().all(|old| pattern(old) != pattern(&subject))
+            {
+                known.subjects.push(subject);
+            }
+        }
+        if self.0.len() > SENDERS_MAX {
+            self.0.pop_last();
+        }
+    }
+
+    /// Returns the senders, ordered by address.
+    #[must_use]
+    pub fn into_list(self) -> Vec<RemovalSender> {
+        self.0.into_values().collect()
+    }
 }
 
 impl RemoveMail {
@@ -93,6 +132,8 @@ impl RemovalRequest {
         };
         if texts.any(|text| text.len() > TEXT_BYTES_MAX || !text.contains(is_telling)) {
             Err("a Message-ID, sender or subject must have a letter or digit, and at most 998 bytes")
+        } else if selection.exact_senders.len() > SENDERS_MAX {
+            Err("a selection can name at most 500 exact senders")
         } else if mailbox.is_some_and(is_unknown) {
             Err("the mailbox is neither a valid name nor a special use such as \\Junk")
         } else if selection
@@ -108,7 +149,9 @@ impl RemovalRequest {
                 "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
                  that is marked as deleted",
             )
-        } else if selection.includes_subfolders && (spans_accounts || mailbox.is_none()) {
+        } else if selection.includes_subfolders
+            && (spans_accounts || (mailbox.is_none() && !selection.is_in_trash))
+        {
             Err("subfolders can be included only for a mailbox of one account")
         } else if spans_accounts && self.may_evict {
             Err("older deleted mail can be evicted only in one account at a time")
@@ -127,7 +170,16 @@ impl MailSelection {
     /// Returns whether it has a condition on a header field.
     #[must_use]
     pub fn has_header(&self) -> bool {
-        self.message_id.is_some() || self.sender.is_some() || self.subject.is_some()
+        self.message_id.is_some()
+            || self.sender.is_some()
+            || self.subject.is_some()
+            || !self.exact_senders.is_empty()
+    }
+
+    /// Returns whether it has a condition that a node below feature level 16 would ignore, and so remove too much.
+    #[must_use]
+    pub fn has_exact_conditions(&self) -> bool {
+        !self.exact_senders.is_empty() || self.skips_drafts_and_sent || self.is_in_trash
     }
 
     /// Returns whether it selects only Trash, Junk, duplicates or messages with `\Deleted`.
@@ -135,6 +187,7 @@ impl MailSelection {
     pub fn is_clutter(&self) -> bool {
         self.is_duplicate
             || self.is_marked_deleted
+            || self.is_in_trash
             || matches!(self.special_use(), Some(SpecialUse::TRASH | SpecialUse::JUNK))
     }
 
@@ -146,7 +199,9 @@ impl MailSelection {
 
     /// Returns those of an account's mailboxes that it looks into.
     #[must_use]
-    pub fn covered(&self, mailboxes: Vec<Mailbox>) -> Vec<Mailbox> {
+    pub fn covered(&self, mut mailboxes: Vec<Mailbox>) -> Vec<Mailbox> {
+        let skipped = self.skipped(&mailboxes);
+        mailboxes.retain(|mailbox| !skipped.contains(&mailbox.id));
         let (mut named, mut others): (Vec<_>, Vec<_>) =
             mailboxes.into_iter().partition(|one| self.covers(one));
         others.retain(|other| {
@@ -158,10 +213,32 @@ impl MailSelection {
         named
     }
 
+    /// Returns those of an account's mailboxes that it leaves out as Drafts or Sent.
+    #[must_use]
+    pub fn skipped(&self, mailboxes: &[Mailbox]) -> Vec<MailboxId> {
+        let is_root = |mailbox: &&Mailbox| {
+            self.skips_drafts_and_sent
+                && (mailbox.special_use.contains(SpecialUse::DRAFTS)
+                    || mailbox.special_use.contains(SpecialUse::SENT))
+        };
+        let roots: Vec<_> = mailboxes.iter().filter(is_root).collect();
+        let is_skipped = |mailbox: &&Mailbox| {
+            roots
+                .iter()
+                .any(|root| mailbox.id == root.id || mailbox.name.is_below(&root.name))
+        };
+        mailboxes
+            .iter()
+            .filter(is_skipped)
+            .map(|mailbox| mailbox.id)
+            .collect()
+    }
+
     /// Returns whether it names a mailbox, or all.
     #[must_use]
     pub fn covers(&self, mailbox: &Mailbox) -> bool {
         !mailbox.is_virtual
+            && (!self.is_in_trash || mailbox.is_trash())
             && match self.special_use() {
                 Some(wanted) => mailbox.special_use.contains(wanted),
                 None => self
@@ -179,5 +256,43 @@ impl MailSelection {
 
     fn special_use(&self) -> Option<SpecialUse> {
         SpecialUse::named(self.mailbox.as_deref()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn one(address: &str, subject: &str) -> RemovalSender {
+        RemovalSender {
+            address: address.to_owned(),
+            messages: 1,
+            withheld: 0,
+            subjects: vec![subject.to_owned()],
+        }
+    }
+
+    #[test]
+    fn numbered_subjects_do_not_displace_another() {
+        let mut counts = SenderCounts::default();
+        for number in 0..60 {
+            counts.add(one("bank@example.net", &format!("Invoice {number}")));
+        }
+        counts.add(one("bank@example.net", "Your real invoice"));
+        let senders = counts.into_list();
+        assert_eq!(senders.len(), 1);
+        assert_eq!(senders[0].messages, 61);
+        assert_eq!(senders[0].subjects, ["Invoice 0", "Your real invoice"]);
+    }
+
+    #[test]
+    fn every_listed_sender_is_counted_completely() {
+        let mut counts = SenderCounts::default();
+        for number in (0..2 * SENDERS_MAX).rev().chain(0..2 * SENDERS_MAX) {
+            counts.add(one(&format!("{number}@example.net"), "Invoice"));
+        }
+        let senders = counts.into_list();
+        assert_eq!(senders.len(), SENDERS_MAX);
+        assert!(senders.iter().all(|sender| sender.messages == 2));
     }
 }

@@ -99,6 +99,8 @@ impl<'a> Remover<'a> {
             evicted_messages: evicted.messages,
             matches: self.node.search.preview(self.account, &found).await?,
             failure: obstacle.map(str::to_owned).or(unreadable(&found)),
+            size_bytes: found.usage.storage_bytes,
+            senders: found.senders.into_list(),
             ..RemovalStep::default()
         })
     }

@@ -85,7 +85,11 @@ async fn support_calls_round_trip() {
             limit: Some(5),
         },
     );
-    for scope in [AccountScope::Site, domain, AccountScope::Account(demo())] {
+    let page = AccountScope::SitePage(AccountPage {
+        after: Some(mailstore::AccountId([7; 16])),
+        limit: Some(5),
+    });
+    for scope in [AccountScope::Site, page, domain, AccountScope::Account(demo())] {
         let steps = client.mail_undo(&scope, "r1".to_owned()).await.expect("steps");
         assert_eq!(
             steps.collect::<Vec<_>>().await,

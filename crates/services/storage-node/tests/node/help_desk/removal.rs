@@ -1,17 +1,18 @@
 //! Removing mail across accounts, and getting mail back.
 
 use futures::TryStreamExt;
-use mailstore::StoreError;
-use mailstore::ports::{AccountScope, Administration, SupportAdministration};
-use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
+use mailstore::ports::{AccountPage, AccountScope, Administration, SupportAdministration};
+use mailstore::support::{MailSelection, NOT_FINALIZED, RemovalRequest, RemovalStep};
 use mailstore::undelete::DeletedQuery;
+use mailstore::{AccountId, StoreError};
 use simulation::Random;
+use topology::FeatureLevel;
 
 use super::{run, site};
 use crate::customers::Site;
 use crate::filtering::deliver_to;
 use crate::sharing_fixture::ImapClient;
-use crate::support::{by_address, mail, messages_at_most, name};
+use crate::support::{PASSWORD, by_address, mail, messages_at_most, name};
 use crate::teams::{ANNA, BEN, Office};
 
 fn phishing() -> MailSelection {
@@ -288,6 +289,116 @@ async fn count_previews_the_matches_and_the_eviction() {
     assert_eq!(last_step_for_anna(&site, phishing(), Some(2)).await.messages, 2);
     assert_eq!(undelete(&site, DeletedQuery::default()).await, 1);
     assert_eq!(undo(&site).await, (2, 0));
+}
+
+async fn append(anna: &mut ImapClient, mailbox: &str, sender: &str, subject: &str) {
+    let text = format!("From: {sender}\r\nSubject: {subject}\r\n\r\ntext");
+    anna.ok(&format!("APPEND {mailbox} {{{}+}}\r\n{text}", text.len()))
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_covers_every_sender_and_removal_takes_only_the_named_ones() {
+    let (site, mut anna) = site(1, 1).await;
+    for number in 0..110 {
+        let sender = format!("Bank {number} <Bank@evil.example>");
+        append(&mut anna, "INBOX", &sender, &format!("Verify {number}")).await;
+    }
+    append(&mut anna, "INBOX", "<my.bank@evil.example>", "Do not verify").await;
+    run(&mut anna, "CREATE Drafts/Old").await;
+    for mailbox in ["Drafts", "Drafts/Old"] {
+        append(&mut anna, mailbox, "bank@evil.example", "Re: Verify").await;
+    }
+    assert_eq!(last_step_for_anna(&site, phishing(), None).await.messages, 113);
+
+    let mut selection = MailSelection {
+        skips_drafts_and_sent: true,
+        ..phishing()
+    };
+    let count = last_step_for_anna(&site, selection.clone(), None).await;
+    let rows = count.senders.iter().map(|row| (&*row.address, row.messages));
+    assert_eq!(
+        rows.collect::<Vec<_>>(),
+        [("bank@evil.example", 110), ("my.bank@evil.example", 1)]
+    );
+    selection.exact_senders = vec!["bank@evil.example".to_owned()];
+    assert_eq!(
+        last_step_for_anna(&site, selection, Some(110)).await.messages,
+        110
+    );
+    assert_eq!(stored(&site).await, [3, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn emptying_trash_takes_what_the_quota_counts_and_leaves_newer_mail() {
+    let (site, mut anna) = site(1, 1).await;
+    anna.ok(r#"CREATE "Deleted Items""#).await;
+    for mailbox in ["INBOX", "Trash", r#""Deleted Items""#] {
+        append(&mut anna, mailbox, BEN, "Lunch").await;
+    }
+    let by_use = MailSelection {
+        mailbox: Some(r"\Trash".to_owned()),
+        ..MailSelection::default()
+    };
+    let one = last_step_for_anna(&site, by_use, None).await;
+    let mut trash = MailSelection {
+        is_in_trash: true,
+        ..MailSelection::default()
+    };
+    let count = last_step_for_anna(&site, trash.clone(), None).await;
+    assert_eq!((one.messages, count.messages), (1, 2));
+    assert!(one.size_bytes > 0 && count.size_bytes == 2 * one.size_bytes);
+
+    tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    append(&mut anna, "Trash", BEN, "Tea").await;
+    trash.before = count.before;
+    let removed = last_step_for_anna(&site, trash, Some(2)).await;
+    assert_eq!((removed.messages, removed.failure), (2, None));
+    assert_eq!(stored(&site).await, [2, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn exact_conditions_are_refused_until_the_upgrade_is_finalized() {
+    let site = Site::new(1, 1, FeatureLevel::VERSION_0_5).await;
+    let conditions: [fn(&mut MailSelection); 3] = [
+        |selection| selection.exact_senders = vec![BEN.to_owned()],
+        |selection| selection.skips_drafts_and_sent = true,
+        |selection| selection.is_in_trash = true,
+    ];
+    assert_eq!(remove(&site.router, phishing(), None).await, Ok((0, vec![])));
+    for add in conditions {
+        let mut selection = phishing();
+        add(&mut selection);
+        assert_eq!(remove(&site.router, selection, None).await, Err(NOT_FINALIZED));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pages_of_the_site_cover_each_account_once() {
+    let (site, _anna) = site(1, 1).await;
+    for number in 0..12 {
+        let user = format!("user{number}@domain{}.example", number % 3);
+        site.world.add_account(&user, PASSWORD).await.expect("an account");
+    }
+    let visited = async |scope: AccountScope| {
+        let steps = site.router.mail_undo(&scope, "ticket".to_owned()).await;
+        let accounts = steps.expect("a walk").map_ok(|step| step.account);
+        accounts.try_collect::<Vec<_>>().await.expect("all steps")
+    };
+    let mut paged: Vec<String> = Vec::new();
+    for expected in [5, 5, 4, 0] {
+        let page = visited(AccountScope::SitePage(AccountPage {
+            after: paged.last().and_then(|last| AccountId::from_hex(last)),
+            limit: Some(5),
+        }))
+        .await;
+        assert_eq!(page.len(), expected);
+        paged.extend(page);
+    }
+    let mut all = visited(AccountScope::Site).await;
+    all.sort();
+    paged.sort();
+    assert_eq!(paged, all);
 }
 
 const FOLDERS: [&str; 4] = ["INBOX", "Work", "Trash", "Junk"];
