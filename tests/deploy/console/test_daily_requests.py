@@ -1,8 +1,9 @@
 """The most frequent requests to a help desk, each closed without a shell."""
 
 import re
+from urllib.parse import parse_qs, urlsplit
 
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from .server import Server
 from .visitor import Visitor
@@ -55,6 +56,22 @@ def test_name_is_found_among_many_domains(visitor: Visitor, server: Server, doma
         server.call("DELETE", f"/domains/{name}")
 
 
+def test_search_reads_on_in_a_large_domain(visitor: Visitor, server: Server, domain: str) -> None:
+    def skip_two_pages(route: Route) -> None:
+        """Answers as the server does for 8,000 addresses without a match."""
+        after = parse_qs(urlsplit(route.request.url).query).get("after", [""])[0]
+        if after == "second":
+            route.fulfill(response=route.fetch(url=route.request.url.replace("&after=second", "")))
+        else:
+            route.fulfill(json={"items": [], "next": "second" if after else "first"})
+
+    address = server.add_account(f"zoe.zimmer@{domain}")
+    visitor.log_in_staff(server.token(domain, "help-desk", "--domain", domain))
+    visitor.page.route(re.compile("contains="), skip_two_pages)
+    visitor.find("zimmer")
+    visitor.sees(address)
+
+
 def test_campaign_is_removed_from_all_domains_and_returns(
     visitor: Visitor, server: Server, anna: str, domain: str
 ) -> None:
@@ -65,11 +82,11 @@ def test_campaign_is_removed_from_all_domains_and_returns(
         server.deliver(victim)
     visitor.log_in_staff(server.site_token, "/remove-mail")
     expect(visitor.page.locator("#banner [aria-current=page]")).to_have_text("Remove mail")
-    visitor.press("Find message")
-    visitor.answer("Count", {"Subject": "YOUR-PARCEL"})
-    visitor.answer("Remove mail", about="2 messages from all domains")
+    visitor.count({"Subject": "YOUR-PARCEL"})
+    visitor.press("Remove 2 messages")
     assert [server.messages(victim) for victim in victims] == [1, 1]
-    visitor.press("Undo now")
+    visitor.open("/remove-mail")
+    visitor.page.get_by_role("button", name="Undo removal-").click()
     visitor.answer("Undo")
     assert [server.messages(victim) for victim in victims] == [2, 2]
 
@@ -111,3 +128,18 @@ def test_demo_ends_with_a_link_to_its_story(visitor: Visitor, server: Server) ->
         expect(visitor.main).not_to_contain_text(trivia)
     with visitor.page.expect_request("**/v1/site"):
         visitor.page.clock.fast_forward(30_000)
+
+
+def test_demo_story_adds_up(server: Server) -> None:
+    assert not server.banner.startswith("{")
+    members = server.call("GET", "/accounts/orders@brasserie.example/members")["items"]
+    assert len(members) == 2
+    selection = {"subject": "verify your", "since": "2020-01-01T00:00:00Z"}
+    campaign = server.call("POST", "/site/mail/remove?limit=1000", selection)
+    assert [sender["messages"] for sender in campaign["senders"]] == [1, 1, 22]
+    luc = "/accounts/luc.bernard@brasserie.example"
+    created = server.call("GET", luc)["created"]
+    assert all(item["time"] >= created for item in server.call("GET", f"{luc}/history")["items"])
+    domains = ("brasserie.example", "studio.example", "town.example")
+    used = sum(server.call("GET", f"/domains/{name}/usage")["storage_bytes"] for name in domains)
+    assert used <= server.call("GET", "/site")["cluster"]["mail_bytes"] < 2 * used

@@ -114,11 +114,10 @@ def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Serv
     expect(admin.main).not_to_contain_text("No account matches")
 
     admin.tab("Remove mail")
-    admin.press("Find message")
-    admin.answer("Count", {"Message-ID": "<phishing@example.net>"})
-    admin.answer("Remove mail", about=f"101 messages from {domain}")
+    admin.count({"Message-ID": "<phishing@example.net>"})
+    admin.press("Remove 101 messages")
     assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 1
-    admin.press("Undo now")
+    admin.page.get_by_role("button", name="Undo removal-").click()
     admin.answer("Undo")
     admin.answer("Close", about="Restored 101 messages")
     assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 102

@@ -34,10 +34,11 @@ def test_stolen_account_is_found_and_secured(desk: Visitor, server: Server) -> N
     desk.find("luc@brasserie.example")
     desk.follow("luc.bernard")
     desk.sees("Échec de connexion", "mot de passe incorrect", "203.0.113.66", "Transféré vers", "collector@")
-    assert server.call("GET", f"/accounts/{luc}/history?kind=login")["items"]
+    desk.sees("Ce compte a peut-être été volé", "Connexion suspecte")
     desk.press("Sécuriser le compte")
     desk.answer("Sécuriser le compte", about=luc)
     desk.take_code("Fermer")
+    expect(desk.main.locator(".verdict")).to_have_count(0)
     desk.tab("Historique")
     desk.sees("transfert vers collector@thief.example désactivé", "Mail sync désactivé")
     for name in desk.page.locator(".tabs a").all_inner_texts():
@@ -51,8 +52,14 @@ def test_full_account_gets_space_and_deleted_mail_returns(desk: Visitor, server:
     desk.sees("Le compte est plein", "Mio")
     desk.follow("Voir ce qui prend de la place")
     desk.press("Vider la corbeille")
+    expect(desk.dialog).to_contain_text(re.compile(r"Cela libère 8,1\sMio"))
     desk.answer("Retirer du courrier")
-    desk.take_code("Fermer")
+    desk.sees("Boîte de réception", "Corbeille/Old shoots")
+    assert not re.findall("INBOX|Trash", desk.main.inner_text())
+    desk.tab("Historique")
+    desk.main.get_by_label("Dossier", exact=True).fill("Corbeille/Old shoots")
+    desk.press("Filtrer")
+    expect(desk.main.locator("tbody")).to_contain_text("Corbeille/Old shoots")
     server.deliver("ines.costa@studio.example")
     anne = "anne.martin@brasserie.example"
     before = server.messages(anne)

@@ -84,8 +84,10 @@ def test_trash_is_cleared_after_confirming_the_eviction(desk: Visitor, server: S
     desk.press("Empty Trash")
     expect(desk.dialog).to_contain_text("At least 1 message of the oldest can then no longer be restored")
     desk.answer("Remove mail")
-    assert server.messages(anna) == 1
     desk.dialog.get_by_label("Delete that permanently").check()
+    desk.page.keyboard.press("Enter")
+    desk.settle()
+    assert server.messages(anna) == 1
     desk.answer("Remove mail")
     assert server.messages(anna) == 0
 
@@ -105,15 +107,20 @@ def test_clutter_is_counted_removed_and_restored(desk: Visitor, server: Server, 
         for mailbox, flags, subject in messages:
             assert imap.append(mailbox, flags, "", f"Subject: {subject}\r\n\r\n".encode())[0] == "OK"
     desk.tab("Folders")
-    removals = []
-    for label in ("Empty Trash", "Empty Junk", "Marked as deleted", "Duplicates"):
+    for done, label in enumerate(("Empty Trash", "Empty Junk", "Marked as deleted", "Duplicates")):
         desk.press(label)
-        assert server.messages(anna) == 5 - len(removals)
+        assert server.messages(anna) == 5 - done
         desk.answer("Remove mail", about=f"1 message from {anna}")
-        removals.append(desk.take_code())
-    desk.press("Undo a removal")
-    desk.answer("Undo", {"Removal ID": removals[0]})
+    # The account's history lists them in any browser.
+    desk.page.evaluate("localStorage.removeItem(`facteur.removals ${location.origin}`)")
+    desk.press("Refresh")
+    undo = desk.page.get_by_role("button", name="Undo removal-")
+    expect(undo).to_have_count(4)
+    undo.last.click()
+    desk.answer("Undo")
+    desk.press("Close")
     assert server.messages(anna) == 2
+    expect(undo).to_have_count(3)
     for scope in (f"/accounts/{anna}", f"/domains/{anna.partition('@')[2]}"):
         refused = server.request(server.site_token, "POST", f"{scope}/mail/undo", {"id": "mistyped"})
         assert (refused.status_code, refused.json()["code"]) == (404, "no_such_removal")

@@ -1,9 +1,10 @@
 """Every screen is accessible, fits a phone, and shows markup as text."""
 
+import json
 from typing import Literal
 
 import pytest
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from .server import Server
 from .visitor import Visitor
@@ -54,6 +55,44 @@ def test_screens_pass_the_audit(
         visitor.task(task)
         assert visitor.page.get_by_role("alert").all_inner_texts() == []
         visitor.audit()
+
+
+@pytest.mark.parametrize("locale", ["en-GB", "fr-FR"])
+def test_header_is_one_row_and_a_phone_shows_content_early(visitor: Visitor, server: Server, anna: str) -> None:
+    """Case 363."""
+
+    def brand(route: Route) -> None:
+        response = route.fetch()
+        logo = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' width='200' height='40'/%3E"
+        page = response.text().replace('"logo":null', f'"logo":{json.dumps(logo)}')
+        page = page.replace('"name":"Facteur"', '"name":"Poste du Nord"').replace('"helpUrl":null', '"helpUrl":"/help"')
+        route.fulfill(response=response, body=page)
+
+    def bottom(selector: str) -> float:
+        return float(visitor.page.locator(selector).evaluate("part => part.getBoundingClientRect().bottom"))
+
+    visitor.page.route("**/console", brand)
+    visitor.log_in_staff(server.site_token, f"/accounts/{anna}")
+    expect(visitor.page.locator(".brand .logo")).to_be_visible()
+    for width in (1440, 1024, 700):
+        visitor.page.set_viewport_size({"width": width, "height": 800})
+        assert bottom("#banner") < 64
+        assert visitor.page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    visitor.page.set_viewport_size({"width": 360, "height": 740})
+    assert bottom(".tabs") < 740 / 2
+
+
+def test_nodes_are_drawn_in_their_zones(visitor: Visitor, server: Server) -> None:
+    site = server.call("GET", "/site")
+    node = site["cluster"]["nodes"][0]
+    site["cluster"]["nodes"] = [
+        node | {"name": name, "zone": zone, "state": state, "used_percent": 95}
+        for name, zone, state in (("n1", "west", "active"), ("n2", "east", "lost"), ("n3", "west", "active"))
+    ]
+    visitor.page.route("**/v1/site", lambda route: route.fulfill(json=site))
+    visitor.log_in_staff(server.site_token)
+    expect(visitor.main.locator(".zone :is(h3, strong)")).to_have_text(["Zone east", "n2", "Zone west", "n1", "n3"])
+    visitor.audit()
 
 
 def test_read_only_role_is_offered_no_change(visitor: Visitor, server: Server, domain: str, anna: str) -> None:

@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from pathlib import Path
+from urllib.parse import unquote
 
 import pytest
 
@@ -35,9 +36,16 @@ def test_server_embeds_every_script() -> None:
     assert sorted([*embedded, "types.js"]) == sorted(file.name for file in SOURCES.glob("*.js"))
 
 
+def test_page_has_the_mark_of_the_manual() -> None:
+    mark = (ROOT / "docs/images/mark.svg").read_text().strip()
+    assert mark.replace('"', "'") in unquote((SOURCES / "page.html").read_text())
+
+
 def test_scripts_show_no_untranslated_text() -> None:
     prose = re.compile(r"^[A-Z][a-z]+( [a-z]+.*)?$|[a-z]{2}[.?]$")
-    assert [text for script in scripts() for text in script.plain if prose.search(text)] == []
+    # The server's names of folders, a key, and the product.
+    names = {"Archive", "Drafts", "Junk", "Sent", "Trash", "Enter", "Facteur"}
+    assert {text for script in scripts() for text in script.plain if prose.search(text)} - names == set()
 
 
 @pytest.mark.parametrize("file", LANGUAGES, ids=lambda file: file.stem)

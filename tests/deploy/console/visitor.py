@@ -78,8 +78,15 @@ class Visitor:
             self.dialog.get_by_label(label, exact=True).fill(value)
         self.press(verb, self.dialog)
 
+    def count(self, values: dict[str, str]) -> None:
+        """Fills in the page of a removal, and presses Enter."""
+        for label, value in values.items():
+            self.main.get_by_label(label, exact=True).fill(value)
+        self.page.keyboard.press("Enter")
+        self.settle()
+
     def take_code(self, close: str = "Close") -> str:
-        """Returns the password or ID in the dialog, and closes that."""
+        """Returns the password or command in the dialog, and closes that."""
         code = self.dialog.locator("code").inner_text()
         self.press(close)
         return code

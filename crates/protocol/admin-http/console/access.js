@@ -16,6 +16,12 @@ const INVENTORY_LABELS = {
   member: t`Member`,
 };
 
+/** Leaves the user's own words as they are. @param {InventoryItem} item */
+function inventoryDetail({ kind, detail }) {
+  if (kind === "app_password") return withProtocolNames(detail);
+  return ["forward", "queued_mail", "member"].includes(kind) ? serverDetail(detail) : detail;
+}
+
 /** @param {Inventory} inventory */
 function inventoryList({ items, omitted }) {
   const list = table(items, t`There are no app passwords, forwards, filters or shared folders.`, (item) => ({
@@ -23,16 +29,11 @@ function inventoryList({ items, omitted }) {
     [t`Details`]: [
       joined(
         item.name,
-        item.mailbox,
+        folderName(item.mailbox),
         item.count !== null && formatCount(item.count),
         item.targets.length > 0 && t`to ${item.targets.map(serverDetail).join(", ")}`,
       ),
-      aside(
-        joined(
-          ["forward", "queued_mail", "member"].includes(item.kind) ? serverDetail(item.detail) : item.detail,
-          item.unknown_targets && t`It may also send to addresses that are not shown.`,
-        ),
-      ),
+      aside(joined(inventoryDetail(item), item.unknown_targets && t`It may also send to addresses that are not shown.`)),
     ],
   }));
   return [list, omitted > 0 && hint(t`And ${formatCount(omitted)} more.`)];
@@ -91,8 +92,8 @@ function protocolSwitch(account, protocol) {
 /** @param {Account} account */
 function protocolsCard(account) {
   const list = table(Object.keys(PROTOCOLS), "", (name) => ({
-    [t`Protocol`]: PROTOCOLS[name],
-    [t`State`]: account.protocols[name] ? badge("ok", t`On`) : badge("warning", t`Off`),
+    [t`Protocol`]: [PROTOCOLS[name], name === "managesieve" && aside("ManageSieve")],
+    [t`State`]: account.protocols[name] ? t`On` : badge("warning", t`Off`),
     [ACTION]: protocolSwitch(account, name),
   }));
   return card(t`Protocols`, null, list);

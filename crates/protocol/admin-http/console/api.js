@@ -12,6 +12,7 @@ const SITE = JSON.parse(byId("site").textContent);
 /** A reverse proxy may publish `/console` and `/v1` under a common prefix. */
 const BASE_URL = location.origin + location.pathname.replace(/(\/console)?\/?$/, "");
 const PAGE_ITEMS = "50";
+const THROTTLED_PAUSE_MS = 1000;
 /** Screens show what is available. Exports must be whole. */
 const PARTIAL = { partial: "true" };
 /**
@@ -66,6 +67,7 @@ class Problem extends Error {
     this.entry = entry === undefined ? null : Number(entry);
     this.status = status;
     this.code = code;
+    this.detail = detail;
   }
 }
 
@@ -147,6 +149,15 @@ async function call(method, path, body) {
     });
   checkCurrent(login);
   return result;
+}
+
+/** Repeats one of many requests if it exceeds the rate limit. @template T @param {() => Promise<T>} request @returns {Promise<T>} */
+function patiently(request) {
+  return request().catch(async (error) => {
+    if (error.code !== "throttled") throw error;
+    await new Promise((resolve) => setTimeout(resolve, THROTTLED_PAUSE_MS));
+    return patiently(request);
+  });
 }
 
 /** @param {string} path @param {Query} query */

@@ -4,13 +4,32 @@ const GIB = 2 ** 30;
 const DAY_MS = 86_400_000;
 const TIME_FORMAT = new Intl.DateTimeFormat(LOCALE, { dateStyle: "medium", timeStyle: "short" });
 /** @type {Record<string, string>} */
-const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: "ManageSieve", submission: t`Sending` };
+const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: t`Editing filters`, submission: t`Sending` };
+/** The standard folders, as mail programs call them. */
+const FOLDER_NAMES = new Map([
+  ["INBOX", t`Inbox`],
+  ["Archive", t`Archive`],
+  ["Drafts", t`Drafts`],
+  ["Junk", t`Junk`],
+  ["Sent", t`Sent messages`],
+  ["Trash", t`Trash`],
+]);
+
+/** @param {string?} name */
+function folderName(name) {
+  return name?.replace(/^[^/]+/, (top) => FOLDER_NAMES.get(top) ?? top) ?? null;
+}
 
 /** @param {string} name */
 function protocolName(name) {
   const web = isOwner() ? t`This website` : t`Console or API`;
   const others = { jmap: "JMAP", lmtp: "LMTP", api: web, passwd: web, command: t`Command line` };
   return { ...others, ...PROTOCOLS }[name] ?? name;
+}
+
+/** Replaces the names of protocols in a text of the server. @param {string?} text */
+function withProtocolNames(text) {
+  return text?.replace(/\b(imap|pop3|managesieve|submission)\b/g, protocolName) ?? null;
 }
 
 /** @param {number} count */
@@ -73,6 +92,19 @@ function toLocalTime(time) {
 /** @param {string} text */
 function fromLocalTime(text) {
   return text ? new Date(text).toISOString() : null;
+}
+
+/** @template T @param {T[]} items @param {(item: T) => number} amountOf */
+function sumOf(items, amountOf) {
+  return items.reduce((sum, item) => sum + amountOf(item), 0);
+}
+
+/** @template T @param {T[]} items @param {(item: T) => string} keyOf */
+function grouped(items, keyOf) {
+  /** @type {Map<string, T[]>} */
+  const groups = new Map();
+  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
+  return groups;
 }
 
 /** @param {string} text */

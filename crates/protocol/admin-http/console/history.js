@@ -56,11 +56,13 @@ const VERBATIM_KINDS = ["removed", "restored", "script_failed"];
 const HISTORY_LABELS = Object.assign({}, ...Object.values(HISTORY_GROUPS));
 const ALARMING_KINDS = ["login_failed", "over_quota", "rejected", "discarded", "script_failed", "sending_limit"];
 /** @type {Record<string, string>} */
-const PARTIES = { owner: t`Owner`, other_user: t`Another user`, customer: t`Domain staff`, site: t`Site staff` };
+const PARTIES = { other_user: t`Another user`, customer: t`Domain staff`, site: t`Site staff` };
 
 /** @param {Actor} actor */
 function describeActor({ party, name, protocol, address, program, app_password }) {
-  const who = joined(party && (PARTIES[party] ?? party), name, address) || t`Server`;
+  // The server knows only whose credentials were used.
+  const owner = isOwner() ? t`Logged in as you` : t`Logged in as the owner`;
+  const who = joined(party === "owner" ? owner : party && (PARTIES[party] ?? party), name, address) || t`Server`;
   // A user knows their program. A protocol helps only where that has given no name.
   const isTelling = !isOwner() || (!program && protocol !== "lmtp");
   return [
@@ -71,10 +73,11 @@ function describeActor({ party, name, protocol, address, program, app_password }
 
 /** @param {HistoryItem} item */
 function describeDetails(item) {
-  const folders = [item.mailbox, item.to_mailbox].filter(Boolean).join(" → ");
+  const folders = [item.mailbox, item.to_mailbox].filter(Boolean).map(folderName).join(" → ");
   const rule = item.script && (item.line ? t`script ${item.script}, line ${item.line}` : t`script ${item.script}`);
   const known = VERBATIM_KINDS.includes(item.kind) ? item.detail : serverDetail(item.detail);
-  const detail = !(isOwner() && item.kind === "removed") && known;
+  const isId = isOwner() && ["removed", "restored"].includes(item.kind);
+  const detail = !isId && (item.kind === "login_rules" ? withProtocolNames(known) : known);
   return [
     joined(folders, detail, item.sender && t`from ${item.sender}`, item.recipient && t`to ${item.recipient}`),
     aside(
@@ -118,12 +121,16 @@ function historyFilter(account) {
 
 /** @param {Account} account */
 async function historyList(account) {
-  const { show, mailbox, sender, transaction } = route().query;
+  const { show, sender, transaction } = route().query;
+  const mailbox = await filteredFolder(account);
   const kind = Object.keys(HISTORY_GROUPS[show] ?? {}).join(",");
   /** @type {HistoryPage} */
   const page = await getPage(accountPath(account, "history"), { kind, mailbox, sender, transaction, ...selectedPeriod() });
-  const { arrivals, changes, settings, logins } = page.complete_since;
-  const since = rich`Complete since: arrivals ${moment(arrivals)}, changes ${moment(changes)}, settings ${moment(settings)}, logins ${moment(logins)}.`;
+  const { arrivals, ...others } = page.complete_since;
+  /** @type {Record<string, string>} */
+  const starts = { mail: arrivals, ...others };
+  const start = starts[show] ?? Object.values(starts).sort().at(-1);
+  const since = rich`Events before ${moment(start)} may be missing.`;
   return [table(page.items, t`Nothing matches. Try fewer filters.`, historyCells), pager(page), aside(since)];
 }
 

@@ -50,29 +50,58 @@ function figures({ cluster, totals }) {
   const { backup, second_site: standby } = cluster;
   return box(
     "tiles",
-    tile(t`Accounts`, orUnknown(totals?.accounts, formatCount), totals && t`in ${counted(totals.domains, t`domain|domains`)}`),
-    tile(t`Stored mail`, orUnknown(cluster.mail_bytes, formatSize), cluster.nodes.length > 1 && t`without counting replicas`),
-    tile(t`Outgoing queue`, orUnknown(cluster.queued_mail, formatCount), t`messages waiting`),
+    tile(
+      t`Accounts`,
+      orUnknown(totals?.accounts, formatCount),
+      totals && t`in ${counted(totals.domains, t`domain|domains`)}`,
+      "people",
+    ),
+    tile(
+      t`Stored mail`,
+      orUnknown(cluster.mail_bytes, formatSize),
+      cluster.nodes.length > 1 && t`without counting replicas`,
+      "mail",
+    ),
+    tile(t`Outgoing queue`, orUnknown(cluster.queued_mail, formatCount), t`messages waiting`, "send"),
     backup
-      ? tile(t`Last backup`, orUnknown(backup.age_seconds, formatAge), backup.failing && badge("problem", t`Failing`))
-      : tile(t`Last backup`, t`None`, badge("warning", t`Not set up`)),
-    standby && tile(t`Second site`, standby.name, t`lag: ${orUnknown(standby.lag_seconds, formatSpan)}`),
+      ? tile(t`Last backup`, orUnknown(backup.age_seconds, formatAge), backup.failing && badge("problem", t`Failing`), "archive")
+      : tile(t`Last backup`, t`None`, badge("warning", t`Not set up`), "archive"),
+    standby && tile(t`Second site`, standby.name, t`lag: ${orUnknown(standby.lag_seconds, formatSpan)}`, "globe"),
   );
 }
 
 /** @param {StorageNode} node @param {Cluster} cluster */
-function nodeCells(node, { nodes, second_site }) {
-  const isOneOfMany = nodes.length > 1;
+function nodeBox(node, { nodes }) {
   const [mood, state] = NODE_STATES[node.state] ?? ["warning", node.state];
-  const used = node.used_percent !== null && [formatPercent(node.used_percent), bar(node.used_percent, 100)];
-  return {
-    [t`Node`]: [node.name, isOneOfMany && aside(joined(second_site && node.site, node.zone))],
-    [t`State`]: badge(mood, state),
-    [t`Disk used by mail`]: used,
-    [t`Disk free`]: node.free_bytes !== null && formatSize(node.free_bytes),
-    [t`Groups led`]: isOneOfMany && t`${node.leads} of ${node.replicas}`,
-    [t`Version`]: node.version,
-  };
+  const used = node.used_percent;
+  return box(
+    `node ${mood}`,
+    box("row spread", box("row", icon("node"), element("strong", {}, node.name)), badge(mood, state)),
+    used !== null && bar(used, 100),
+    facts({
+      [t`Disk used by mail`]: used !== null && formatPercent(used),
+      [t`Disk free`]: node.free_bytes !== null && formatSize(node.free_bytes),
+      [t`Groups led`]: nodes.length > 1 && t`${node.leads} of ${node.replicas}`,
+      [t`Version`]: node.version,
+    }),
+  );
+}
+
+/** Draws the nodes inside their zones, which fail together. @param {Cluster} cluster */
+function zonesPicture(cluster) {
+  const placeOf = (/** @type {StorageNode} */ { site, zone }) => joined(cluster.second_site && site, zone && t`Zone ${zone}`);
+  const zones = Array.from(grouped(cluster.nodes, placeOf)).sort(([one], [other]) => one.localeCompare(other, LOCALE));
+  const boxes = zones.map(([place, nodes]) =>
+    box(
+      place && "zone",
+      place && element("h3", {}, place),
+      box(
+        "nodes",
+        nodes.map((node) => nodeBox(node, cluster)),
+      ),
+    ),
+  );
+  return box("zones", boxes);
 }
 
 /** @param {Cluster} cluster */
@@ -94,16 +123,28 @@ function changesCard({ moves, splits }) {
 
 /** The demo's customers with a problem, as far as they still exist. */
 async function storyCard() {
-  const story = {
-    "luc.bernard@brasserie.example": t`A thief has guessed his password. Secure the account.`,
-    "ines.costa@studio.example": t`Her account is full. Find out what takes the space.`,
-    "anne.martin@brasserie.example": t`She has deleted mail by mistake. Get it back.`,
-  };
-  const links = Object.entries(story).map(
-    async ([address, text]) =>
-      Boolean(await getVisible(pathOf("accounts", address)).catch(() => null)) &&
-      element("a", { href: `#${pathOf("find", address)}` }, element("strong", {}, address), aside(text)),
-  );
+  /** @type {[string, Icon, string][]} */
+  const story = [
+    ["luc.bernard@brasserie.example", "shield", t`A thief has guessed his password. Secure the account.`],
+    ["ines.costa@studio.example", "pie", t`Her account is full. Find out what takes the space.`],
+    ["anne.martin@brasserie.example", "undo", t`She has deleted mail by mistake. Get it back.`],
+  ];
+  const exists = (/** @type {string} */ address) => getVisible(pathOf("accounts", address)).then(Boolean, () => false);
+  const shared = "orders@brasserie.example";
+  const campaign = withQuery("/remove-mail", { subject: "verify your mailbox" });
+  const links = [
+    ...story.map(
+      async ([address, symbol, text]) => (await exists(address)) && taskLink(pathOf("find", address), symbol, address, text),
+    ),
+    exists("mayor@town.example").then(
+      (isThere) =>
+        isThere && may("site") && taskLink(campaign, "remove", t`A phishing campaign`, t`Remove it, and spare the real letter.`),
+    ),
+    exists(shared).then(
+      (isThere) =>
+        isThere && taskLink(pathOf("accounts", shared, "access"), "people", shared, t`Two colleagues share it. Add a third.`),
+    ),
+  ];
   const found = present(await Promise.all(links));
   return found.length > 0 && card(t`Try the help desk`, null, box("tasks story", found));
 }
@@ -118,15 +159,14 @@ async function homeScreen() {
     counted(cluster.groups, t`group|groups`),
   );
   const problems = cluster.findings.length;
-  const nodes = table(cluster.nodes, "", (node) => nodeCells(node, cluster));
   return [
     titleBar(t`Cluster`, problems > 0 && badge("problem", counted(problems, t`problem|problems`))),
     outage(cluster),
-    SITE.isDemo && !problems && (await storyCard()),
     ...verdict(cluster),
-    hint(rich`Checked at ${moment(new Date().toISOString())}.`),
     figures(site),
-    card(t`Storage nodes`, cluster.nodes.length > 1 && hint(size), nodes),
+    SITE.isDemo && !problems && (await storyCard()),
+    card(t`Storage nodes`, cluster.nodes.length > 1 && hint(size), zonesPicture(cluster)),
     changesCard(cluster),
+    hint(rich`Checked at ${moment(new Date().toISOString())}.`),
   ];
 }

@@ -2,6 +2,7 @@
 
 const PATIENCE_MS = 2000;
 const HOME_REFRESH_MS = 30_000;
+const PRODUCT = "Facteur";
 let latestRender = 0;
 
 function route() {
@@ -80,6 +81,9 @@ function showScreen(content) {
   const focused = document.activeElement;
   const oldTitle = main.querySelector("h1")?.textContent;
   fill(main, content);
+  const tab = main.querySelector(".tabs [aria-current]");
+  // A phone shows only some of the tabs.
+  if (tab instanceof HTMLElement) tab.parentElement?.scrollTo({ left: tab.offsetLeft - innerWidth / 3 });
   const title = main.querySelector("h1");
   document.title = joined(title?.textContent ?? null, main.querySelector("[aria-current]")?.textContent ?? null, SITE.name);
   // Someone is already typing the next search.
@@ -117,10 +121,10 @@ async function render() {
 
 function staffMenu() {
   const entries = [
-    isSiteStaff() && link("/cluster", t`Cluster`),
-    link("/domains", t`Domains`),
-    may("site") && link("/remove-mail", t`Remove mail`),
-    may("site") && link("/tokens", t`Tokens`),
+    isSiteStaff() && link("/cluster", terse("cluster", t`Cluster`)),
+    link("/domains", terse("globe", t`Domains`)),
+    may("site") && link("/remove-mail", terse("remove", t`Remove mail`)),
+    may("site") && link("/tokens", terse("key", t`Tokens`)),
   ];
   return element("nav", { "aria-label": t`Main menu` }, entries);
 }
@@ -133,14 +137,17 @@ function showBanner() {
   if (banner.dataset.login === shown) return;
   banner.dataset.login = shown;
   const isStaff = login && !isOwner();
-  const logo = SITE.logo && element("img", { src: SITE.logo, alt: "" });
+  // The page's icon is Facteur's mark, which does not belong beside a provider's name.
+  const mark = SITE.name === PRODUCT && document.querySelector("link[rel=icon]")?.getAttribute("href");
+  const picture = SITE.logo || mark;
+  const logo = picture && element("img", { src: picture, alt: "", class: Boolean(SITE.logo) && "logo" });
   fill(
     banner,
-    element("a", { href: isStaff ? "#/staff" : "#/me", class: "brand" }, logo, SITE.name),
+    element("a", { href: isStaff ? "#/staff" : "#/me", class: "brand" }, logo, element("span", {}, SITE.name)),
     isStaff && [staffMenu(), searchForm()],
     paragraph(isStaff && [login.name, aside(roleName(login.role))]),
-    helpLink(t`Help`),
-    login && button(t`Log out`, () => logOut()),
+    helpLink(terse("help", t`Help`)),
+    login && button(terse("exit", t`Log out`), () => logOut()),
   );
 }
 

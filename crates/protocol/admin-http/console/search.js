@@ -13,7 +13,7 @@ function searchForm() {
     placeholder: label,
     "aria-label": label,
   });
-  return onSubmit(element("form", { role: "search" }, text, element("button", {}, t`Find`)), () => {
+  return onSubmit(element("form", { role: "search" }, text, element("button", {}, terse("search", t`Find`))), () => {
     // Requests often have the form "Anna <anna@example.org>".
     const wanted = (text.value.match(/<([^<>]+@[^<>]+)>\s*$/)?.[1] ?? text.value).trim().replace(/^@|@$/g, "");
     text.value = "";
@@ -43,7 +43,7 @@ function getUnlessSlow(path) {
 /** Returns `null` while the domain has no sorted list. @param {string} domain @param {Query} filter @returns {Promise<Page<Account>?>} */
 function matchingAccounts(domain, filter) {
   const query = { order: "address", ...filter, limit: String(FOUND_MAX), ...PARTIAL };
-  return unlessPending(get(pathOf("domains", domain, "accounts"), query)).catch((error) => {
+  return unlessPending(patiently(() => get(pathOf("domains", domain, "accounts"), query))).catch((error) => {
     // The matches in other domains are still worth showing.
     if (error.code === "unavailable") return { items: [], next: null, partial: true };
     return error.status === 404 ? { items: [], next: null } : Promise.reject(error);
@@ -58,6 +58,19 @@ async function accountsBeginning(domain, prefix) {
   return { accounts: page?.items ?? [], note, partial: page?.partial };
 }
 
+/** A page covers only some addresses of a large domain, so it reads on. @param {string} domain @param {string} contains */
+async function accountsContaining(domain, contains) {
+  const { hash } = location;
+  const found = await matchingAccounts(domain, { contains });
+  while (found?.next && found.items.length < FOUND_MAX && location.hash === hash) {
+    const page = await matchingAccounts(domain, { contains, after: found.next });
+    found.items.push(...(page?.items ?? []));
+    found.next = page?.next ?? null;
+    found.partial ||= !page || page.partial;
+  }
+  return found;
+}
+
 /** Lists the accounts of a domain that have the words of a name, such as anne.martin for "Anne Martin". @param {string} domain @param {string} name */
 async function accountsLike(domain, name) {
   const words = name
@@ -65,12 +78,12 @@ async function accountsLike(domain, name) {
     .replace(/\p{M}/gu, "")
     .split(/[\s,]+/, 8)
     .filter(Boolean);
-  const page = words.length ? await matchingAccounts(domain, { contains: words.join(" ") }) : null;
+  const page = words.length ? await accountsContaining(domain, words.join(" ")) : null;
   if (page && !page.next && words.join(" ") === name) return { accounts: page.items, note: null, partial: page.partial };
-  // The beginning finds any address, however large the domain is, and with its accents.
+  // The beginning also finds an address with accents.
   const beginning = await accountsBeginning(domain, name.replace(/\s+/g, "."));
   const others = (page?.items ?? []).filter(({ id }) => !beginning.accounts.some((known) => known.id === id));
-  const cut = page?.next && hint(t`In ${domain}, the search inside addresses was cut short. Type the beginning of the address.`);
+  const cut = page?.next && hint(t`More addresses may match in ${domain}. Type more of the name.`);
   return {
     accounts: [...beginning.accounts, ...others],
     note: beginning.note || cut,

@@ -7,7 +7,7 @@ function allTargets({ targets, inactive = [] }) {
 
 /** @param {Targets} list @param {string} address */
 function targetState({ pending, inactive }, address) {
-  if (inactive?.includes(address)) return badge("warning", t`Skipped`);
+  if (inactive?.includes(address)) return badge("warning", t`Gets no mail`);
   return pending?.includes(address) && badge("warning", t`Does not exist yet`);
 }
 
@@ -51,9 +51,21 @@ async function runningScripts(account) {
   return items.filter(({ kind }) => ["active_script", "imapsieve_script"].includes(kind));
 }
 
-/** A thief's forward must show on the account's first screen. @param {Account} account */
-async function forwardTargets(account) {
-  return allTargets(await get(accountPath(account, "forward"))).join(", ");
+/** A thief's forward must show on the account's first screen. @param {Forward} forward */
+function forwardTargets(forward) {
+  const targets = allTargets(forward).map((address) => box("row", address, targetState(forward, address)));
+  return targets.length > 0 && targets;
+}
+
+/** Binds a skipped target to the present holder of its address. @param {Account} account @param {string} address */
+function renewForward(account, address) {
+  ask({
+    title: t`Forward to whoever has ${address} now?`,
+    text: t`Check that this is the right person. They get all new mail of ${account.address}.`,
+    verb: t`Forward to them`,
+    action: () => call("PATCH", accountPath(account, "forward"), { remove: [address], add: [address] }),
+    done: t`Saved the forward.`,
+  });
 }
 
 /** @param {Account} account @param {Forward} forward */
@@ -99,7 +111,7 @@ async function forwardCard(account, scripts) {
     t`Forwarding`,
     [edit, mayOrOwns("support") && button(t`Remove forward`, remove, "problem")],
     facts({
-      [t`To`]: targets.map((address) => box("row", address, targetState(forward, address))),
+      [t`To`]: forwardTargets(forward),
       [t`Local copy`]: forward.keep_copy ? t`Kept in this account` : badge("warning", t`None is kept`),
     }),
     Boolean(forward.pending?.length || forward.inactive?.length) &&

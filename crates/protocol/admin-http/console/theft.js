@@ -2,6 +2,13 @@
 
 /** More items than the history keeps of logins or of failures. */
 const LOGIN_ITEMS = "100";
+/** Fewer failed logins are typing errors. */
+const GUESSES_MIN = 10;
+/** For how long a sign of theft is reported, unless the account is secured. */
+const SIGN_MS = 30 * DAY_MS;
+
+/** @typedef {{logins: HistoryItem[], failures: HistoryItem[], changes: HistoryItem[]}} Activity Each list is newest first. */
+/** @typedef {{address: string?, text: Part[]}} Sign What looks like a theft, and the client that it points to. */
 
 /** Returns `null` if the role may not see the inventory, and an error in its place. @param {Account} account @returns {Promise<Inventory | Error | null>} */
 async function inventoryOf(account) {
@@ -13,16 +20,16 @@ function knownInventory({ inventory }) {
   return inventory instanceof Error ? null : inventory;
 }
 
-/** Returns whether an item passes mail on, or lets somebody read it. The forward has its own line. @param {InventoryItem} item */
+/** Returns whether an item passes mail on, or lets somebody read it. @param {InventoryItem} item */
 function letsMailOut({ kind, targets, unknown_targets }) {
   if (["active_script", "imapsieve_script", "identity"].includes(kind)) return targets.length > 0 || unknown_targets;
-  return ["app_password", "grant", "urlauth_key", "queued_mail", "member"].includes(kind);
+  return ["forward", "app_password", "grant", "urlauth_key", "queued_mail", "member"].includes(kind);
 }
 
 /** @param {Account} account */
 function exitsCard({ inventory }) {
   if (!inventory) return null;
-  const title = t`Other ways in which mail leaves`;
+  const title = isOwner() ? t`Who else gets your mail` : t`Who else gets this mail`;
   if (inventory instanceof Error) return card(title, null, errorNotice(inventory));
   const items = inventory.items.filter(letsMailOut);
   return items.length > 0 && card(title, null, inventoryList({ ...inventory, items }));
@@ -37,23 +44,26 @@ function scheduledNotice(account) {
   );
 }
 
+/** @param {Actor} actor */
+function networkOf({ address }) {
+  return address?.split(/[.:]/, 2).join();
+}
+
 /** A device keeps its network while its address changes. @param {Actor} actor */
-function deviceOf({ name, protocol, address, program, app_password }) {
-  return JSON.stringify([name, protocol, address?.split(/[.:]/, 2), program, app_password]);
+function deviceOf(actor) {
+  return JSON.stringify([actor.name, actor.protocol, networkOf(actor), actor.program, actor.app_password]);
 }
 
 /** Merges items into the latest one. @param {HistoryItem[]} items */
 function merged(items) {
   const [latest] = [...items].sort((one, other) => other.until.localeCompare(one.until));
   const [time] = items.map((item) => item.time).sort();
-  return { ...latest, time, count: items.reduce((sum, { count }) => sum + count, 0) };
+  return { ...latest, time, count: sumOf(items, ({ count }) => count) };
 }
 
 /** @param {HistoryItem[]} logins */
 function byDevice(logins) {
-  /** @type {Map<string, HistoryItem[]>} */
-  const devices = new Map();
-  for (const login of logins) devices.set(deviceOf(login.actor), [...(devices.get(deviceOf(login.actor)) ?? []), login]);
+  const devices = grouped(logins, ({ actor }) => deviceOf(actor));
   return Array.from(devices.values(), merged).sort((one, other) => other.until.localeCompare(one.until));
 }
 
@@ -65,19 +75,73 @@ function failuresCells(row, failures) {
   return differ("actor") ? { ...cells, [t`By`]: t`Several clients` } : cells;
 }
 
-/** Failures share one row, so that no number of them hides a login. @param {Account} account */
-async function loginsCard(account) {
+/** @param {Account} account @returns {Promise<Activity>} */
+async function activityOf(account) {
   /** @type {HistoryPage[]} */
-  const [logins, failures] = await Promise.all(
-    ["login", "login_failed"].map((kind) => get(accountPath(account, "history"), { kind, limit: LOGIN_ITEMS })),
+  const [logins, failures, changes] = await Promise.all(
+    ["login", "login_failed", "account,password,forward,sending_limit"].map((kind) =>
+      get(accountPath(account, "history"), { kind, limit: LOGIN_ITEMS }),
+    ),
   );
-  const rows = [...byDevice(logins.items), ...(failures.items.length ? [merged(failures.items)] : [])];
+  return { logins: logins.items, failures: failures.items, changes: changes.items };
+}
+
+/** @param {Account} account @param {HistoryItem} item */
+function isUnsettled(account, { time }) {
+  const secured = knownInventory(account)?.secured;
+  return Date.parse(time) > Date.now() - SIGN_MS && (!secured || time > secured);
+}
+
+/** Finds a client that failed many times, and then got in. @param {Account} account @param {Activity} activity @returns {Sign[]} */
+function guessedPasswords(account, { logins, failures, changes }) {
+  return Array.from(grouped(failures, ({ actor }) => actor.address ?? "")).flatMap(([address, attempts]) => {
+    const own = logins.filter(({ actor }) => actor.address === address);
+    if (!own.length) return [];
+    const failed = merged(attempts);
+    const entered = merged(own);
+    // An owner's device fails too: from a known address with an old password, or until a forgotten one is reset.
+    const isReset = changes.some(({ kind, time, until }) => kind === "password" && until >= failed.time && time <= entered.time);
+    if (failed.count < GUESSES_MIN || entered.time < failed.time || isReset || !isUnsettled(account, entered)) return [];
+    const text = rich`${address} failed to log in ${formatCount(failed.count)} times, and got in on ${moment(entered.time)}.`;
+    return { address, text };
+  });
+}
+
+/**
+ * Finds a forward to another domain that a suspect has set, or a client of a network that was new to an account in regular use.
+ * @param {Account} account @param {Activity} activity @param {Forward} forward @param {Sign[]} known @returns {Sign[]}
+ */
+function strangeForwards(account, { logins, changes }, forward, known) {
+  const outside = forward.targets.filter((target) => domainOf(target) !== domainOf(account.address));
+  return outside.flatMap((target) => {
+    const change = changes.find(({ kind, detail }) => kind === "forward" && detail?.split(/,? /).includes(target));
+    if (change?.actor.party !== "owner" || !isUnsettled(account, change)) return [];
+    const { address } = change.actor;
+    if (known.some((sign) => sign.address === address)) return { address, text: rich`It has set a forward to ${target}.` };
+    const earlier = logins.filter(({ time }) => Date.parse(time) < Date.parse(change.time) - DAY_MS);
+    if (!earlier.length || earlier.some(({ actor }) => networkOf(actor) === networkOf(change.actor))) return [];
+    const text = rich`On ${moment(change.until)}, ${address} set a forward to ${target}. No earlier day has a login from its network.`;
+    return { address, text };
+  });
+}
+
+/** Without a sign, the account may still be stolen. @param {Account} account @param {Activity} activity @param {Forward} forward */
+function signsOfTheft(account, activity, forward) {
+  const guessed = guessedPasswords(account, activity);
+  return [...guessed, ...strangeForwards(account, activity, forward, guessed)];
+}
+
+/** Failures share one row, so that no number of them hides a login. @param {Account} account @param {Activity} activity @param {Sign[]} signs */
+function loginsCard(account, { logins, failures }, signs = []) {
+  const rows = [...byDevice(logins), ...(failures.length ? [merged(failures)] : [])];
+  const loginCells = (/** @type {HistoryItem} */ row) =>
+    signs.some(({ address }) => address === row.actor.address)
+      ? { ...historyCells(row), [t`Event`]: badge("problem", t`Suspicious login`) }
+      : historyCells(row);
   return card(
     t`Recent logins`,
     link(withQuery(accountPath(account, "history"), { show: "logins" }), t`All logins`),
-    table(rows, t`No login is recorded.`, (row) =>
-      row.kind === "login" ? historyCells(row) : failuresCells(row, failures.items),
-    ),
+    table(rows, t`No login is recorded.`, (row) => (row.kind === "login" ? loginCells(row) : failuresCells(row, failures))),
     isOwner() && hint(t`Failed logins by strangers are common. If a successful one was not yours, secure your account.`),
   );
 }

@@ -22,7 +22,7 @@
 /** @typedef {{subject: string?, text: string, start: string?, end: string?}} Vacation */
 /** @typedef {{name: string, protocols: string[], created: string, used: string?}} AppPassword */
 /** @typedef {{id: string, protocol: string, client: string, master: string?, since: string}} MailSession */
-/** @typedef {Usage & {name: string, special_use: string[], marked_deleted: number}} Mailbox */
+/** @typedef {Usage & {name: string, special_use: string[], trash: boolean, marked_deleted: number}} Mailbox */
 /**
  * @typedef {{kind: string, name: string?, mailbox: string?, targets: string[], unknown_targets: boolean, detail: string?,
  *   count: number?, replies: boolean}} InventoryItem
@@ -45,10 +45,11 @@
  * @typedef {{messages: number, mailboxes: {name: string, deleted: string, messages: number}[],
  *   latest: {uid: number?, mailbox: string?, deleted: string, size_bytes: number, sender: string, subject: string}[]}} DeletedMail
  */
-/** @typedef {{mailbox: string, sender: string, subject: string, messages: number}} Match */
+/** @typedef {{address: string, messages: number, withheld: number, subjects: string[]}} Sender */
 /**
- * @typedef {{accounts: number, messages: number, gone: number, withheld: number, evicted_bytes: number, evicted_messages: number,
- *   matches: Match[], failures: {account: string?, reason: string}[]}} Totals
+ * @typedef {{searched: number, accounts: number, messages: number, gone: number, withheld: number, storage_bytes: number,
+ *   evicted_bytes: number, evicted_messages: number, matches: {mailbox: string, messages: number}[], senders: Sender[],
+ *   before: string?, next: string?, failures: {account: string?, reason: string}[]}} Totals
  */
 /**
  * @typedef {{time: string, accounts: number, storage_bytes: number, messages: number, nearly_full: number, dormant: number,
@@ -66,4 +67,3 @@
  *   backup: {age_seconds: number?, failing: boolean}?, second_site: {name: string, lag_seconds: number?}?}} Cluster
  */
 /** @typedef {{cluster: Cluster, totals: {domains: number, accounts: number}?}} Site */
-/** @typedef {Totals & {affected: string[]}} Found */

@@ -43,12 +43,12 @@ function announce(text) {
   setTimeout(() => shown.remove(), ANNOUNCEMENT_MS);
 }
 
-/** @param {string} path @param {string} text */
+/** @param {string} path @param {Content} text */
 function link(path, text) {
   return element("a", { href: `#${path}` }, text);
 }
 
-/** @param {string} text */
+/** @param {Content} text */
 function helpLink(text) {
   return SITE.helpUrl && element("a", { href: SITE.helpUrl, target: "_blank", rel: "noreferrer" }, text);
 }
@@ -83,7 +83,11 @@ function heading(text) {
 
 /** @param {string} title @param {Content} state @param {Content[]} actions */
 function titleBar(title, state, ...actions) {
-  return box("row spread", box("row", heading(title), state), box("row", ...actions, button(t`Refresh`, render)));
+  return box(
+    "row spread",
+    box("row", heading(title), state),
+    box("row", ...actions, button(terse("refresh", t`Refresh`), render)),
+  );
 }
 
 /** @param {string} domain */
@@ -162,9 +166,14 @@ function bar(used, limit) {
   return element("progress", { class: mood, value: String(used), max: String(limit), "aria-hidden": "true" });
 }
 
-/** One large figure. @param {string} label @param {Content} value @param {Content} note */
-function tile(label, value, note) {
-  return box("", aside(label), element("strong", {}, value), aside(note));
+/** One large figure. @param {string} label @param {Content} value @param {Content} note @param {Icon} [symbol] */
+function tile(label, value, note, symbol) {
+  return box("", aside(symbol && icon(symbol), label), element("strong", {}, value), aside(note));
+}
+
+/** @param {string} path @param {Icon} symbol @param {string} title @param {string} summary */
+function taskLink(path, symbol, title, summary) {
+  return link(path, [icon(symbol), box("", element("strong", {}, title), aside(summary))]);
 }
 
 /** @param {{path: string, label: string}[]} tabs @param {string} chosen Its path. */

@@ -23,7 +23,7 @@ function restoreMail(account, filter, what) {
 
 /** @param {Account} account */
 async function deletedList(account) {
-  const filter = { mailbox: route().query.mailbox, ...selectedPeriod() };
+  const filter = { mailbox: await filteredFolder(account), ...selectedPeriod() };
   /** @type {DeletedMail} */
   const found = await get(accountPath(account, "deleted-mail"), filter);
   if (!found.messages && !found.mailboxes.length) {
@@ -44,7 +44,7 @@ async function deletedList(account) {
       mayOrOwns("support") && button(t`Restore these`, () => restoreMail(account, filter, what), "primary"),
     ),
     table(found.mailboxes, "", ({ name, deleted, messages }) => ({
-      [t`Deleted folder`]: name,
+      [t`Deleted folder`]: folderName(name),
       [t`Deleted`]: moment(deleted),
       [t`Messages`]: formatCount(messages),
       [ACTION]:
@@ -53,7 +53,7 @@ async function deletedList(account) {
     })),
     table(latest, "", ({ uid, mailbox, deleted, size_bytes, sender, subject }) => ({
       [t`Message`]: [subject, aside(sender)],
-      [t`Deleted from`]: mailbox ?? t`An unknown folder`,
+      [t`Deleted from`]: folderName(mailbox) ?? t`An unknown folder`,
       [t`Deleted`]: moment(deleted),
       [t`Size`]: formatSize(size_bytes),
       [ACTION]:

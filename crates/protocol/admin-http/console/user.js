@@ -1,27 +1,50 @@
 // A user's own page, by task. It calls nothing outside /v1/me.
 
-/** @type {Record<string, {title: string, summary: string, view: (account: Account) => Promise<Content> | Content}>} */
+/** @type {Record<string, {symbol: Icon, title: string, summary: string, view: (account: Account) => Promise<Content> | Content}>} */
 const TASKS = {
-  password: { title: t`Change my password`, summary: t`Choose a new password for this address.`, view: passwordTask },
-  security: { title: t`Somebody is using my account`, summary: t`See who has logged in, and lock them out.`, view: securityTask },
+  password: {
+    symbol: "key",
+    title: t`Change my password`,
+    summary: t`Choose a new password for this address.`,
+    view: passwordTask,
+  },
+  security: {
+    symbol: "shield",
+    title: t`Somebody is using my account`,
+    summary: t`See who has logged in, and lock them out.`,
+    view: securityTask,
+  },
   "out-of-office": {
+    symbol: "sun",
     title: t`Out of office`,
     summary: t`Answer automatically while you are away.`,
     view: async (account) => vacationCard(account, await runningScripts(account)),
   },
   forwarding: {
+    symbol: "forward",
     title: t`Forward my mail`,
     summary: t`Pass new mail on to another address.`,
     view: async (account) => forwardCard(account, await runningScripts(account)),
   },
-  devices: { title: t`Set up a device`, summary: t`Read your mail on a phone or computer.`, view: deviceTask },
-  "deleted-mail": { title: t`Get back deleted mail`, summary: t`Restore messages and folders.`, view: deletedTab },
+  devices: { symbol: "device", title: t`Set up a device`, summary: t`Read your mail on a phone or computer.`, view: deviceTask },
+  "deleted-mail": {
+    symbol: "undo",
+    title: t`Get back deleted mail`,
+    summary: t`Restore messages and folders.`,
+    view: deletedTab,
+  },
   folders: {
+    symbol: "pie",
     title: t`What takes the space?`,
     summary: t`See the size of each folder, and empty Trash and Junk.`,
     view: foldersTab,
   },
-  history: { title: t`Where did my mail go?`, summary: t`See what arrived, was moved or was deleted.`, view: historyTab },
+  history: {
+    symbol: "clock",
+    title: t`Where did my mail go?`,
+    summary: t`See what arrived, was moved or was deleted.`,
+    view: historyTab,
+  },
 };
 
 /** @param {Account} account */
@@ -127,7 +150,7 @@ async function securityTask(account) {
       paragraph(t`A new password is not enough, because an intruder can leave other ways to your mail. These are set up now:`),
       inventoryList(inventory),
     ),
-    loginsCard(account),
+    examine(account).then((findings) => recentLogins(account, findings)),
   );
 }
 
@@ -135,20 +158,25 @@ async function securityTask(account) {
 async function tasksScreen(account) {
   const { usage, quota } = account;
   const offered = Object.entries(TASKS).filter(([name]) => name !== "password" || !passwordElsewhere(account));
-  const tasks = offered.map(([name, { title, summary }]) =>
-    element("a", { href: `#/me/${name}` }, element("strong", {}, title), aside(summary)),
-  );
+  const tasks = offered.map(([name, { symbol, title, summary }]) => taskLink(`/me/${name}`, symbol, title, summary));
+  const findings = await examine(account);
+  const { folders, forward } = findings;
   return [
     heading(account.address),
-    facts({
-      [t`Storage`]: gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
-      [t`Your other addresses`]: account.aliases.join(", "),
-      [t`Forwarded to`]: await forwardTargets(account),
-    }),
-    ...accountWarnings(account),
-    exitsCard(account),
+    ...verdicts(account, findings),
+    element(
+      "section",
+      {},
+      folders && spacePicture(account, folders),
+      facts({
+        [t`Storage`]: !folders && gauge(usage.storage_bytes, quota.storage_bytes, formatSize),
+        [t`Your other addresses`]: account.aliases.join(", "),
+        [t`Forwarded to`]: forwardTargets(forward),
+      }),
+    ),
     element("nav", { class: "tasks", "aria-label": t`Tasks` }, tasks),
-    await loginsCard(account).catch(errorNotice),
+    exitsCard(account),
+    recentLogins(account, findings),
   ];
 }
 

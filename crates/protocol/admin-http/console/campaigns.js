@@ -1,0 +1,148 @@
+// The page that finds a phishing campaign or a misdirected message, shows who has sent the matches, and removes the chosen ones.
+
+/** @param {Values} values */
+function campaignSelection(values) {
+  const [sender, subject, message_id] = [values.sender, values.subject, values.id].map((text) => text?.trim() || undefined);
+  if (!sender && !subject && !message_id) throw new Error(t`Enter a sender, a subject or a Message-ID.`);
+  return { sender, subject, message_id, since: fromLocalTime(values.since), skip_drafts_and_sent: !values.own };
+}
+
+/** @param {Sender} sender */
+function amountCell({ messages, withheld }) {
+  return [formatCount(messages), withheld > 0 && aside(t`and ${formatCount(withheld)} deleted already`)];
+}
+
+/** A real letter among a campaign is rare, so it comes first. @param {Totals} found */
+function senderChoice(found) {
+  const rows = found.senders
+    .toSorted((one, other) => one.messages - other.messages)
+    .map((sender) => ({ sender, tick: input({ type: "checkbox", checked: true }) }));
+  const list = table(rows, "", ({ sender, tick }) => ({
+    [t`Sender`]: element("label", { class: "tick" }, tick, sender.address || t`No sender`),
+    [t`Subjects, for example`]: sender.subjects.map((subject) => box("", subject || t`No subject`)),
+    [t`Messages`]: amountCell(sender),
+  }));
+  const unlisted = found.messages - sumOf(found.senders, ({ messages }) => messages);
+  const chosen = () => rows.filter(({ tick }) => tick.checked).map(({ sender }) => sender);
+  return {
+    content: [
+      hint(t`The rarest senders come first. Untick those whose mail should stay.`),
+      list,
+      unlisted > 0 &&
+        notice("warning", t`Not listed, and not removed: ${counted(unlisted, t`message|messages`)}. Count again afterwards.`),
+    ],
+    messages: () => sumOf(chosen(), ({ messages }) => messages),
+    conditions: () => (chosen().length ? { exact_senders: chosen().map(({ address }) => address) } : null),
+  };
+}
+
+/** A domain's administrator sees no senders, and selects the copies of one message. @param {Totals} found @param {string} id */
+function wholeChoice(found, id) {
+  const row = { ...found, address: id, subjects: [] };
+  const list = table([row], "", () => ({ [t`Message-ID`]: id, [t`Messages`]: amountCell(row) }));
+  return { content: [list], messages: () => found.messages, conditions: () => ({}) };
+}
+
+/** Returns a warning if the same selection finds mail now. @param {Scope} scope @param {object} selection @param {Element} progress */
+async function laterCopies(scope, selection, progress) {
+  const left = await countMail(scope, selection, progress).catch(() => null);
+  if (!left || (!left.messages && left.failures.length))
+    return t`Copies that arrived after the count could not be searched for. Count again.`;
+  return (
+    left.messages > 0 && t`Still there: ${counted(left.messages, t`message|messages`)}. Have the sender blocked, and count again.`
+  );
+}
+
+/**
+ * It is no form, so that Enter removes nothing.
+ * @param {Scope} scope @param {ReturnType<typeof campaignSelection>} selection @param {Totals} found
+ * @param {(outcome: Content) => Promise<void>} finish
+ */
+function campaignPreview(scope, selection, found, finish) {
+  const choice = may("site") ? senderChoice(found) : wholeChoice(found, selection.message_id ?? "");
+  const eviction = evictionConsent(found);
+  const progress = progressLine();
+  const remove = async () => {
+    const conditions = choice.conditions();
+    if (!conditions || eviction.isMissing()) return;
+    const chosen = { ...selection, ...conditions };
+    const request = { ...chosen, before: found.before, evict: eviction.isGiven() };
+    try {
+      const removed = await removeMail(scope, request, choice.messages(), progress);
+      const left = await laterCopies(scope, chosen, progress);
+      const title = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
+      await finish(card(title, null, failureList(removed), left && notice("warning", left), hint(t`You can undo this below.`)));
+    } catch (error) {
+      await finish([errorNotice(error), hint(t`Count again to see what is left. You can undo any removed part below.`)]);
+    }
+  };
+  const submit = button("", remove, "primary");
+  submit.classList.add("problem");
+  const update = () => {
+    fill(submit, t`Remove ${counted(choice.messages(), t`message|messages`)}`);
+    submit.disabled = !choice.conditions();
+  };
+  const preview = card(
+    t`Found ${counted(found.messages, t`message|messages`)} in ${counted(found.accounts, t`account|accounts`)}`,
+    null,
+    choice.content,
+    found.withheld > 0 && hint(t`Users can no longer restore the copies that they have deleted already.`),
+    eviction.content,
+    failureList(found),
+    progress,
+    box("row spread", hint(t`You can undo this as long as deleted mail is kept.`), submit),
+  );
+  preview.addEventListener("change", update);
+  update();
+  return preview;
+}
+
+function campaignFields() {
+  const since = { type: "datetime-local", value: toLocalTime(Date.now() - 7 * DAY_MS) };
+  return box(
+    "fields",
+    may("site") && optionalField(t`Sender`, "sender", {}, t`A part of the address or name.`),
+    may("site") && optionalField(t`Subject`, "subject", { value: route().query.subject }, t`A part of it.`),
+    field(t`Message-ID`, "id", { required: !may("site") }, t`The whole value of that header, such as <1234@example.net>.`),
+    field(t`Arrived since`, "since", since),
+  );
+}
+
+/** @param {Scope} scope */
+async function campaignPage(scope) {
+  const result = element("div", { class: "stack result", tabindex: "-1" });
+  const recent = box("stack", await recentRemovalsCard(scope));
+  const progress = progressLine();
+  const show = (/** @type {Content} */ content) => {
+    fill(progress);
+    fill(result, content);
+    result.focus();
+  };
+  const finish = async (/** @type {Content} */ outcome) => {
+    fill(recent, await recentRemovalsCard(scope));
+    show(outcome);
+  };
+  const count = async (/** @type {Values} */ values) => {
+    fill(result);
+    const selection = campaignSelection(values);
+    const found = await countMail(scope, selection, progress);
+    if (found.messages || found.withheld) return campaignPreview(scope, selection, found, finish);
+    if (found.failures.length) return card(t`The search is incomplete`, null, failureList(found));
+    return notice("", t`No such message was found in ${scope.name}.`);
+  };
+  const submit = element("button", { class: "primary" }, t`Count`);
+  const last = box("row spread", checkbox(t`Also in Drafts and Sent`, "own", false), submit);
+  const form = element("form", { class: "stack" }, campaignFields(), last, progress);
+  onSubmit(form, (values) => whileBusy(submit, () => count(values).catch(errorNotice).then(show)));
+  const purpose = hint(t`For phishing, or mail that was sent by mistake. Counting removes nothing.`);
+  return [card(t`Find a message in ${scope.name}`, null, purpose, form), result, recent];
+}
+
+/** @param {Domain} domain */
+function removalTab({ name }) {
+  return campaignPage({ name, path: pathOf("domains", name) });
+}
+
+async function siteRemovalScreen() {
+  return [heading(t`Remove mail from all domains`), ...(await campaignPage(SITE_SCOPE))];
+}

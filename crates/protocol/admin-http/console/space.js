@@ -1,0 +1,166 @@
+// What takes an account's space, and the removals that free some.
+
+/** The picture has a colour for this many folders, and one for the rest. */
+const COLOURED_FOLDERS_MAX = 4;
+
+/** Returns the folders, the largest first. @param {Account} account */
+async function foldersOf(account) {
+  /** @type {Page<Mailbox>} */
+  const { items } = await get(accountPath(account, "mailboxes"));
+  return items.sort((one, other) => other.storage_bytes - one.storage_bytes);
+}
+
+/** Returns the server's name of the folder in a filter, where people type what the page has shown. @param {Account} account */
+async function filteredFolder(account) {
+  const typed = route().query.mailbox;
+  const top = typed?.split("/")[0];
+  const stored = Array.from(FOLDER_NAMES).find(([, shown]) => shown === top)?.[0];
+  if (!stored || stored === top) return typed;
+  const isOwnName = mayOrOwns("support") && (await foldersOf(account)).some(({ name }) => name === typed);
+  return isOwnName ? typed : stored + typed.slice(top.length);
+}
+
+/** @param {Mailbox} folder */
+function isTrash({ trash }) {
+  return trash;
+}
+
+/** @param {string} use */
+function hasUse(use) {
+  return (/** @type {Mailbox} */ folder) => folder.special_use.includes(use);
+}
+
+/** @param {Mailbox[]} folders @param {(folder: Mailbox) => boolean} isRoot */
+function withSubfolders(folders, isRoot) {
+  const roots = folders.filter(isRoot);
+  return folders.filter((folder) => roots.some((root) => folder === root || folder.name.startsWith(`${root.name}/`)));
+}
+
+/** A bar as long as the quota, with a part for each of the largest top-level folders. @param {Account} account @param {Mailbox[]} folders */
+function spacePicture({ usage, quota }, folders) {
+  const trees = grouped(folders, ({ name }) => name.split("/")[0]);
+  const sizes = Array.from(trees, ([top, tree]) => ({ name: folderName(top), bytes: sumOf(tree, (one) => one.storage_bytes) }));
+  sizes.sort((one, other) => other.bytes - one.bytes);
+  const rest = sumOf(sizes.splice(COLOURED_FOLDERS_MAX), ({ bytes }) => bytes);
+  const parts = [...sizes, { name: t`Other folders`, bytes: rest }].filter(({ bytes }) => bytes > 0);
+  const whole = Math.max(usage.storage_bytes, quota.storage_bytes ?? 0);
+  const segments = parts.map(({ bytes }, index) => {
+    const segment = element("span", { class: `part${index}` });
+    // The content security policy forbids the attribute, but not this.
+    segment.style.width = `${(100 * bytes) / whole}%`;
+    return segment;
+  });
+  const legend = parts.map(({ name, bytes }, index) =>
+    element("li", { class: `part${index}` }, `${name} `, aside(formatSize(bytes))),
+  );
+  const used = formatSize(usage.storage_bytes);
+  return box(
+    "space",
+    paragraph(element("strong", {}, quota.storage_bytes === null ? used : t`${used} of ${formatSize(quota.storage_bytes)}`)),
+    box("segments", segments),
+    legend.length > 0 && element("ul", {}, legend),
+  );
+}
+
+/** @param {Account} account @param {object} selection @param {string} phrase */
+async function countClutter(account, selection, phrase) {
+  const scope = accountScope(account);
+  const found = await countMail(scope, selection);
+  if (found.messages) confirmClutter(scope, selection, phrase, found);
+  else if (found.failures.length) tell(t`The search is incomplete`, failureList(found));
+  else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`));
+}
+
+/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
+function confirmClutter(scope, selection, phrase, found) {
+  const eviction = evictionConsent(found);
+  ask({
+    title: t`Remove ${counted(found.messages, t`message|messages`)} from ${scope.name}?`,
+    text: sentences(
+      found.storage_bytes > 0 && t`This frees ${formatSize(found.storage_bytes)}.`,
+      t`It is the mail ${phrase}. Whatever arrives from now on stays.`,
+      isOwner() ? t`You can get it back for a while, as deleted mail.` : t`You can undo this as long as deleted mail is kept.`,
+    ),
+    fields: [
+      table(found.matches, "", (match) => ({
+        [t`Folder`]: folderName(match.mailbox),
+        [t`Messages`]: formatCount(match.messages),
+      })),
+      ...eviction.content,
+      ...failureList(found),
+    ],
+    verb: t`Remove mail`,
+    isDestructive: true,
+    action: async () => {
+      const removed = await removeMail(scope, { ...selection, before: found.before, evict: eviction.isGiven() }, found.messages);
+      const outcome = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
+      if (removed.failures.length) tell(outcome, failureList(removed));
+      else announce(`${outcome}.`);
+    },
+  });
+}
+
+/** Clears some folders with their subfolders, which it names first. @param {Account} account @param {Mailbox[]} folders @param {(folder: Mailbox) => boolean} isRoot @param {object} selection */
+function clearFolders(account, folders, isRoot, selection) {
+  const names = (/** @type {Mailbox[]} */ some) =>
+    some
+      .map(({ name }) => folderName(name))
+      .sort()
+      .join(", ");
+  const roots = names(folders.filter(isRoot));
+  const below = names(withSubfolders(folders, isRoot).filter((folder) => !isRoot(folder)));
+  const phrase = below ? t`in ${roots} and its subfolders (${below})` : t`in ${roots}`;
+  return countClutter(account, { ...selection, subfolders: Boolean(below) }, phrase);
+}
+
+/** @param {Account} account @param {Mailbox[]} folders @param {"" | "primary"} look */
+function emptyTrashButton(account, folders, look = "") {
+  const empty = () =>
+    clearFolders(account, folders, isTrash, { trash: true }).catch((error) => {
+      if (!error.detail?.includes("finalize-upgrade")) throw error;
+      return clearFolders(account, folders, hasUse("\\Trash"), { mailbox: "\\Trash" });
+    });
+  return folders.some(isTrash) && button(t`Empty Trash`, empty, look);
+}
+
+/** @param {Account} account @param {Mailbox[]} folders */
+function clutterButtons(account, folders) {
+  const isJunk = hasUse("\\Junk");
+  const hasHidden = folders.some((folder) => folder.marked_deleted);
+  return box(
+    "row",
+    emptyTrashButton(account, folders),
+    folders.some(isJunk) && button(t`Empty Junk`, () => clearFolders(account, folders, isJunk, { mailbox: "\\Junk" })),
+    hasHidden && button(t`Marked as deleted`, () => countClutter(account, { marked_deleted: true }, t`marked as deleted`)),
+    !isOwner() &&
+      button(t`Duplicates`, () => countClutter(account, { duplicates: true }, t`with an older copy in the same folder`)),
+  );
+}
+
+/** @param {Account} account */
+async function foldersTab(account) {
+  const [folders, recent] = await Promise.all([foldersOf(account), !isOwner() && recentRemovalsCard(accountScope(account))]);
+  const list = table(folders, t`There are no folders.`, ({ name, storage_bytes, messages, marked_deleted }) => ({
+    [t`Folder`]: folderName(name),
+    [t`Size`]: formatSize(storage_bytes),
+    [t`Messages`]: formatCount(messages),
+    [t`Marked as deleted`]: marked_deleted > 0 && formatCount(marked_deleted),
+  }));
+  const hasHidden = folders.some((folder) => folder.marked_deleted);
+  return [
+    card(
+      t`Free up space`,
+      null,
+      spacePicture(account, folders),
+      clutterButtons(account, folders),
+      hint(t`You see the number of messages before anything is removed.`),
+    ),
+    card(
+      t`Folders`,
+      null,
+      list,
+      hasHidden && hint(t`Many programs hide mail that is marked as deleted, but it counts against the quota.`),
+    ),
+    recent,
+  ];
+}

@@ -1,0 +1,73 @@
+"""A removal takes only what its preview has counted."""
+
+import subprocess
+
+from playwright.sync_api import expect
+
+from .server import PASSWORD, Server
+from .visitor import Visitor
+
+
+def store(server: Server, address: str, messages: list[tuple[str, str, str]]) -> None:
+    """Appends messages with these folders, senders and subjects."""
+    with server.imap(address) as imap:
+        for folder, sender, subject in messages:
+            text = f"From: {sender}\r\nSubject: {subject}\r\n\r\nText\r\n"
+            assert imap.append(f'"{folder}"', "", "", text.encode())[0] == "OK"
+
+
+def test_real_letter_and_draft_survive_a_campaign(visitor: Visitor, server: Server, anna: str) -> None:
+    """Case 360."""
+    campaign = [("INBOX", "Bank <bank@evil.example>", f"Overdue bill {number}") for number in range(60)]
+    real = [("INBOX", "Bank <zoe@bank.example>", "Your overdue bill"), ("Drafts", anna, "Re: overdue bill")]
+    store(server, anna, campaign + real)
+    visitor.log_in_staff(server.site_token, "/remove-mail")
+    visitor.count({"Subject": "overdue bill"})
+    expect(visitor.main.locator(".tick")).to_have_text(["zoe@bank.example", "bank@evil.example"])
+    visitor.page.keyboard.press("Enter")
+    visitor.main.get_by_label("zoe@bank.example").uncheck()
+    visitor.page.keyboard.press("Enter")
+    visitor.audit()
+    assert server.messages(anna) == 62
+    visitor.press("Remove 60 messages")
+    visitor.sees("Removed 60 messages")
+    assert server.messages(anna) == 2
+    visitor.main.get_by_label("Also in Drafts and Sent").check()
+    visitor.press("Count")
+    expect(visitor.main.locator(".tick")).to_have_text([anna, "zoe@bank.example"])
+
+
+def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:
+    """Case 361."""
+    plain = domain.partition(".")[0]
+    command = [server.program, "account", "add", plain, "--password-stdin", "--data-dir", server.directory]
+    subprocess.run(command, input=PASSWORD, text=True, check=True)
+    for address in (anna, plain):
+        store(server, address, [("INBOX", "bank@evil.example", domain)])
+    selection = {"subject": domain, "since": "2020-01-01T00:00:00Z"}
+    pages = [server.call("POST", "/site/mail/remove?limit=20", selection)]
+    while pages[-1]["next"]:
+        pages.append(server.call("POST", f"/site/mail/remove?limit=20&after={pages[-1]['next']}", selection))
+    whole = server.call("POST", "/site/mail/remove?limit=1000", selection)
+    assert len(pages) > 1
+    assert [sum(page[total] for page in pages) for total in ("searched", "messages")] == [whole["searched"], 2]
+    nobody = server.request(server.site_token, "POST", "/site/mail/remove", selection | {"exact_senders": []})
+    assert nobody.status_code == 422
+    customer = server.token(domain, "domain-admin", "--domain", domain)
+    assert server.request(customer, "POST", "/site/mail/remove", {"duplicates": True}).status_code == 403
+
+
+def test_emptying_trash_takes_every_trash_and_leaves_a_new_message(visitor: Visitor, server: Server, anna: str) -> None:
+    with server.imap(anna) as imap:
+        imap.create('"Deleted Items"')
+    store(server, anna, [("Trash", anna, "old"), ("Deleted Items", anna, "old")])
+    assert server.call("POST", f"/accounts/{anna}/mail/remove", {"mailbox": "\\Trash"})["messages"] == 1
+    size = server.call("GET", f"/accounts/{anna}")["usage"]["storage_bytes"]
+    visitor.log_in_user(anna)
+    visitor.task("What takes the space?")
+    visitor.press("Empty Trash")
+    expect(visitor.dialog).to_contain_text(f"This frees {size}\u00a0B")
+    store(server, anna, [("Trash", anna, "new")])
+    visitor.answer("Remove mail", about="2 messages")
+    expect(visitor.dialog).to_have_count(0)
+    assert server.messages(anna) == 1
