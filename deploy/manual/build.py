@@ -5,6 +5,7 @@ the tables of docs/index.md, and the files outside docs/ to which pages link. Th
 """
 
 import argparse
+import base64
 import os
 import re
 import shutil
@@ -17,6 +18,7 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 SETTINGS = Path(__file__).resolve().parent
+MARK = SETTINGS.parents[1] / "docs/images/mark.svg"
 
 # Code is matched first, so that what looks like a link in it stays unchanged.
 CODE_OR_LINK = re.compile(r"```.*?```|`[^`]+`|\]\((?P<path>[^\s:#)]+)(?P<anchor>#[^\s)]*)?\)", re.DOTALL)
@@ -124,10 +126,19 @@ def broken_links(site: Path) -> Iterator[str]:
                 yield f"{name}: no such heading: {link}"
 
 
+def add_mark(book: Path) -> None:
+    """Makes the mark the site's icon, and puts it before the title."""
+    shutil.copy(MARK, book / "theme/favicon.svg")
+    url = f"data:image/svg+xml;base64,{base64.b64encode(MARK.read_bytes()).decode()}"
+    with (book / "manual.css").open("a") as style:
+        style.write(f'.menu-title::before {{ background-image: url("{url}"); }}\n')
+
+
 def build(repository: Path, site: Path) -> list[str]:
     """Replaces the contents of `site`, and returns the problems of the pages."""
     with tempfile.TemporaryDirectory() as book:
         shutil.copytree(SETTINGS, book, dirs_exist_ok=True)
+        add_mark(Path(book))
         sources = Sources(repository, Path(book, "src"))
         sources.stage()
         shutil.copy(SETTINGS / "notices.txt", sources.directory)
