@@ -452,7 +452,7 @@ async fn state(site: &Site, anna: &mut ImapClient) -> (Vec<(&'static str, String
 
 #[tokio::test(start_paused = true)]
 async fn undo_brings_back_the_state_before_every_kind_of_removal() {
-    let kinds: [fn(&mut MailSelection); 8] = [
+    let kinds: [fn(&mut MailSelection); 10] = [
         |kind| kind.is_duplicate = true,
         |kind| kind.is_marked_deleted = true,
         |kind| kind.mailbox = Some("Work".to_owned()),
@@ -461,6 +461,8 @@ async fn undo_brings_back_the_state_before_every_kind_of_removal() {
         |kind| kind.message_id = Some("<Verify0@x>".to_owned()),
         |kind| kind.sender = Some("verify@example.net".to_owned()),
         |kind| *kind = phishing(),
+        |kind| kind.is_in_trash = true,
+        |kind| kind.exact_senders = vec!["verify@example.net".to_owned()],
     ];
     for (seed, choose) in (0..24).zip(kinds.iter().cycle()) {
         let (site, mut anna) = site(seed, 1).await;
