@@ -9,6 +9,7 @@ const OWNERS: &[(&[&str], &[&str])] = &[
     (&["nom"], &["imap-wire", "lmtp-wire", "pop3-wire"]),
     (&["mail-parser"], &["mail-message"]),
     (&["mail-builder"], &["jmap"]),
+    (&["lopdf", "rawzip"], &["document-text"]),
     (&["regex", "regex-automata"], &["sieve"]),
     (&["sled", "fjall"], &["kv"]),
     (&["tantivy"], &["fts"]),

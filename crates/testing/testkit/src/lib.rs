@@ -7,6 +7,7 @@
 #![deny(missing_docs)]
 
 pub mod dialogue;
+pub mod documents;
 mod fixed_environment;
 mod memory_store;
 pub mod model;

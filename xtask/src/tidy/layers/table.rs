@@ -20,6 +20,7 @@ pub const TABLE: &[Row] = &[
     row(0, "lmtp-wire", &[]),
     row(0, "mail-message", &["imap-wire"]),
     row(0, "sieve", &["mail-message"]),
+    row(0, "document-text", &[]),
     row(0, "topology", &["mailstore"]),
     row(1, "disk", &[]),
     row(1, "wal", &["disk"]),
@@ -506,5 +507,5 @@ pub const TABLE: &[Row] = &[
             "wal",
         ],
     ),
-    row(8, "facteur", &["cli"]),
+    row(8, "facteur", &["cli", "document-text"]),
 ];
