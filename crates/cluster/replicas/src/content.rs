@@ -12,7 +12,7 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use throttle::DiskPacer;
 
-use crate::stored_content::{BackgroundJob, Purpose, SummaryReader};
+use crate::stored_content::{BackgroundJob, Extracts, Purpose, SummaryReader};
 
 /// Message content of the groups on this node. Reads block; uploads do not.
 #[async_trait]
@@ -117,6 +117,9 @@ pub trait Content: Send + Sync + 'static {
 
     /// Returns a reader for many summaries of a group.
     fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader;
+
+    /// Returns the stored text of the attachments of a group's messages.
+    fn extracts(&self, group: GroupId) -> Extracts;
 
     /// Fetches a missing or corrupt blob from another replica, verifies it and stores it.
     ///

@@ -10,6 +10,7 @@ use mailstore::{BlobId, GroupId, StoreError};
 use rpc::{ContentRequest, FetchPurpose};
 use topology::DiskUsage;
 
+use super::extracts::{extract_group, owner_of_extracts};
 use super::pages::{mail_group, page_group};
 use super::peers::ContentPeer;
 use super::{StoredContent, store_blob, store_group};
@@ -195,23 +196,24 @@ impl StoredContent {
         DiskUsage::new(body_bytes, segments.live_bytes, segments.bytes, spare_bytes)
     }
 
-    /// Returns the groups with local blobs or pages.
+    /// Returns the groups with local blobs, pages or extracts.
     pub(crate) fn groups(&self) -> BTreeSet<GroupId> {
         self.inner
             .store
             .groups()
             .into_iter()
             .filter_map(mail_group)
+            .map(owner_of_extracts)
             .collect()
     }
 
-    /// Deletes all blobs and pages of a group that no longer has a local replica.
+    /// Deletes all blobs, pages and extracts of a group that no longer has a local replica.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), StoreError> {
         let content = self.clone();
         let forget = move || {
             let store = &content.inner.store;
             let _no_write = content.inner.pages.writing.lock();
-            let groups = [page_group(group), store_group(group)];
+            let groups = [extract_group(group), page_group(group), store_group(group)];
             let forgotten = groups.into_iter().try_for_each(|group| store.forget_group(group));
             forgotten.map_err(|error| content.change_error(&error))
         };

@@ -159,6 +159,10 @@ impl Content for MutatedContent {
         self.inner.adopt(group, blob, from).await
     }
 
+    fn extracts(&self, group: GroupId) -> replicas::Extracts {
+        self.inner.extracts(group)
+    }
+
     fn reconcile(
         &self,
         group: GroupId,
