@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use clap::FromArgMatches;
 use host::core_dumps;
 use host::exit::Exit;
-pub use server::Build;
+pub use server::{Build, run_if_extractor};
 
 use arguments::Arguments;
 

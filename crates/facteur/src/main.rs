@@ -10,6 +10,11 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    if let Some(code) =
+        cli::run_if_extractor(|document, bytes_max| document_text::extract(document, bytes_max).ok())
+    {
+        return code;
+    }
     cli::run(cli::Build {
         version: env!("BUILD_VERSION"),
         formats: Default::default(),

@@ -7,6 +7,7 @@
 //! Start reading at `serve.rs`, then `compose.rs`.
 
 pub mod compose;
+mod extractor;
 mod machine;
 pub mod options;
 pub mod probes;
@@ -14,5 +15,6 @@ mod serve;
 mod stopped;
 
 pub use admin_http::DEMO_TOKEN;
+pub use extractor::{ExtractText, run_if_extractor};
 pub use machine::Machine;
 pub use serve::{Build, Greeter, ServeOptions, UNOPTIMISED_WARNING, runtime, serve};

@@ -14,6 +14,11 @@ use prost::Message as _;
 use topology::FeatureLevel;
 
 fn main() -> ExitCode {
+    if let Some(code) =
+        cli::run_if_extractor(|document, bytes_max| document_text::extract(document, bytes_max).ok())
+    {
+        return code;
+    }
     cli::run(cli::Build {
         version: env!("CARGO_PKG_VERSION"),
         formats: Formats::new(Arc::new(NextFormatVersion)),

@@ -2,6 +2,7 @@
 
 mod aerc;
 mod alpine;
+mod attachments;
 mod autoconfig;
 mod curl;
 mod demo;

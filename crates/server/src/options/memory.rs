@@ -10,6 +10,7 @@ use settings::{Auto, ByteSize, Role, Settings, TableEngine};
 use wal::WalOptions;
 
 use super::table_format::TableFormat;
+use crate::extractor::EXTRACTION_BYTES;
 
 const MIB: u64 = 1024 * 1024;
 
@@ -60,6 +61,8 @@ pub struct MemoryBudget {
     pub hash_threads: u32,
     /// `auth.login_cache_entries_max`.
     pub cached_logins: u32,
+    /// The number of attachments whose text is extracted at once; 0 without `storage.attachment_search`.
+    pub extractors: u32,
     /// Where the budget comes from.
     source: &'static str,
     minimum: u64,
@@ -86,7 +89,16 @@ impl MemoryBudget {
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
         let storage = has_role(Role::Storage);
         let proxy = has_role(Role::Proxy);
-        let base_with = |engine| PROCESS_BYTES + storage * (STORAGE_BYTES + engine_memory(engine).0);
+        let extractors = if settings.storage.attachment_search {
+            storage * extractors(bytes, cpus)
+        } else {
+            0
+        };
+        let base_with = |engine| {
+            PROCESS_BYTES
+                + storage * (STORAGE_BYTES + engine_memory(engine).0)
+                + extractors * EXTRACTION_BYTES
+        };
         let minimum_with = |engine| base_with(engine) + storage * STORAGE_BYTES_MIN + proxy * PROXY_BYTES_MIN;
         let engine = match engine {
             TableEngine::Auto if bytes >= minimum_with(TableEngine::Fjall) => TableEngine::Fjall,
@@ -134,6 +146,7 @@ impl MemoryBudget {
             view_messages,
             hash_threads,
             cached_logins,
+            extractors: u32::try_from(extractors).unwrap_or(u32::MAX),
             source,
             minimum: minimum_with(engine),
             planned: fixed + storage * of_storage + proxy * of_proxy,
@@ -194,6 +207,7 @@ impl MemoryBudget {
             summary_cache_bytes = size(Role::Storage, self.summary_cache),
             hash_threads = roles.contains(&Role::Storage).then_some(self.hash_threads),
             cached_logins = roles.contains(&Role::Storage).then_some(self.cached_logins),
+            extractors = (self.extractors > 0).then_some(self.extractors),
             buffered_bytes_max = size(Role::Proxy, self.buffered),
             view_messages_max = roles.contains(&Role::Proxy).then_some(self.view_messages),
             "memory budget"
@@ -247,6 +261,11 @@ fn hash_threads(settings: &Settings, budget_bytes: u64, cpus: u64) -> u32 {
         .hash_threads
         .0
         .unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
+}
+
+/// They get at most a quarter of the budget and half of the CPUs, but two even on a small machine, so that one account cannot hold up the others.
+fn extractors(budget_bytes: u64, cpus: u64) -> u64 {
+    (budget_bytes / 4 / EXTRACTION_BYTES).clamp(1, (cpus / 2).max(2))
 }
 
 /// The replicas of a node share this, however many it has.
@@ -332,6 +351,21 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn extractors_have_their_memory_set_aside() {
+        let enabled = [("storage.attachment_search", "true"), ("storage.engine", "fjall")];
+        for (cpus, limit_mib, extractors) in [(2, 440, 1), (2, 1536, 2), (2, 8192, 2), (16, 8192, 8)] {
+            let budget = budget_on(cpus, "storage", limit_mib, &enabled);
+            assert_eq!(
+                (budget.extractors, budget.problem(), budget.warnings()),
+                (extractors, None, vec![])
+            );
+        }
+        assert!(budget("storage", 439, &enabled).problem().is_some());
+        assert_eq!(budget("proxy", 1024, &enabled).extractors, 0);
+        assert_eq!(budget("storage", 1024, &[]).extractors, 0);
     }
 
     #[test]

@@ -182,6 +182,10 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
     NodeOptions {
         // No setting enables it while no command, metric or alert covers it.
         offload: None,
+        attachments: (memory.extractors > 0).then(|| storage_node::AttachmentOptions {
+            extractor: std::sync::Arc::new(crate::extractor::ChildExtractor),
+            concurrency: count(memory.extractors),
+        }),
         name: name.to_owned(),
         version: version.to_owned(),
         message_bytes_max: message_bytes_max(settings),

@@ -12,6 +12,9 @@ const CHUNK_BYTES: u32 = 64 * 1024;
 /// Maximum number of bytes of a header block that are searched.
 pub(crate) const HEADER_BYTES_MAX: u32 = 1024 * 1024;
 
+/// Returns the extract of a message's attachments, if it has been made. Blocks.
+pub(crate) type ReadExtract<'a> = &'a dyn Fn(BlobId) -> Option<Bytes>;
+
 /// A message being matched.
 pub(crate) struct Candidate<'a> {
     pub(crate) state: MessageState,
@@ -67,6 +70,10 @@ pub(crate) struct Content<'a> {
     summary: Option<Bytes>,
     /// The offset and data of the last chunk read. All parts of most messages fit in one.
     chunk: Option<(u32, Bytes)>,
+    /// `None` if attachments are not searched.
+    pub(crate) read_extract: Option<ReadExtract<'a>>,
+    /// Whether its text was visited without an extract that it needs. Any result is then incomplete.
+    pub(crate) lacks_extract: bool,
 }
 
 impl<'a> Content<'a> {
@@ -76,7 +83,16 @@ impl<'a> Content<'a> {
             reader,
             summary: None,
             chunk: None,
+            read_extract: None,
+            lacks_extract: false,
         }
+    }
+
+    /// Returns the text of the message's documents, or notes that it is lacking.
+    pub(crate) fn extract(&mut self) -> Option<Bytes> {
+        let extract = self.read_extract?(self.blob);
+        self.lacks_extract |= extract.is_none();
+        extract
     }
 
     /// Calls `visit` with the message's summary.

@@ -27,15 +27,25 @@ impl CpuBudget {
     /// # Errors
     /// Those of the work, and [`StoreError::Limit`] if no time was left for it.
     pub(crate) fn spend<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+        self.check()?;
+        let before = (self.clock)();
+        let result = work();
+        self.deduct((self.clock)().saturating_sub(before));
+        result
+    }
+
+    /// Fails with [`StoreError::Limit`] if no time is left.
+    pub(crate) fn check(&self) -> Result<(), StoreError> {
         if self.left.lock().is_zero() {
             return Err(StoreError::limit("search took too long"));
         }
-        let before = (self.clock)();
-        let result = work();
-        let used = (self.clock)().saturating_sub(before);
+        Ok(())
+    }
+
+    /// Deducts CPU time, also that of another process.
+    pub(crate) fn deduct(&self, used: Duration) {
         let mut left = self.left.lock();
         *left = left.saturating_sub(used);
-        result
     }
 }
 

@@ -77,6 +77,7 @@ impl SearchService {
                     mailbox: MailboxId::DELETED,
                     since: ModSeq::ZERO,
                     budget: self.new_budget(),
+                    attachments: self.attachments.as_ref(),
                 };
                 let program = SearchProgram {
                     key: SearchKey::And(conditions),

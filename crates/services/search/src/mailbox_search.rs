@@ -21,7 +21,8 @@ use mailstore::search::{
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use tokio::time::Instant;
 
-use crate::candidate::{Candidate, FoundMessage};
+use crate::attachments::{Attachments, EXTRACT_VERSION, MessageBody};
+use crate::candidate::{Candidate, FoundMessage, ReadExtract};
 use crate::cpu_budget::CpuBudget;
 use crate::matcher::Matcher;
 use crate::order::SortForm;
@@ -76,6 +77,7 @@ impl SearchService {
             mailbox,
             since: ModSeq::ZERO,
             budget: self.new_budget(),
+            attachments: self.attachments.as_ref(),
         })
     }
 }
@@ -89,6 +91,8 @@ pub(crate) struct MailboxSearch<'a> {
     /// Only messages changed after this are considered.
     pub(crate) since: ModSeq,
     pub(crate) budget: CpuBudget,
+    /// `None` if it leaves out the text of attachments.
+    pub(crate) attachments: Option<&'a Attachments>,
 }
 
 /// The messages that match a search key.
@@ -105,6 +109,8 @@ struct ScanResult {
     messages: Vec<FoundMessage>,
     /// Messages whose bodies were read because they are not indexed.
     unknown: Vec<BlobId>,
+    /// Messages that cannot be matched until the text of their attachments has been extracted.
+    undecided: Vec<(MessageState, MessageRecord)>,
 }
 
 impl MailboxSearch<'_> {
@@ -266,6 +272,9 @@ impl MailboxSearch<'_> {
         };
         let used_index = lookup.messages().next().is_some();
         matcher.set_index_response(lookup);
+        if self.attachments.is_none() && self.service.attachments.is_some() {
+            matcher.ignore_indexed_attachments();
+        }
         used_index
     }
 
@@ -284,7 +293,6 @@ impl MailboxSearch<'_> {
         with_relevancy: bool,
         waits: &JointWait,
     ) -> Result<Vec<FoundMessage>, StoreError> {
-        let matcher = Arc::clone(matcher);
         let budget = self.budget.clone();
         let kind = if matcher.reads_bodies() {
             ScanKind::Bodies
@@ -295,8 +303,14 @@ impl MailboxSearch<'_> {
             .iter()
             .map(|(_, record)| Listed::of(self.mailbox, record))
             .collect();
+        let extracts = self
+            .attachments
+            .map(|_| self.service.store.content_store().extracts(self.group));
+        let shared = Arc::clone(matcher);
         let step = move |range: Range<usize>, content: &GroupContent| {
-            budget.spend(|| scan(&matcher, &messages[range], content, with_relevancy))
+            let stored = |blob: BlobId| extracts.as_ref()?.read(blob, EXTRACT_VERSION);
+            let read_extract = extracts.is_some().then_some::<ReadExtract<'_>>(&stored);
+            budget.spend(|| scan(&shared, &messages[range], content, read_extract, with_relevancy))
         };
         let steps = self
             .service
@@ -306,9 +320,60 @@ impl MailboxSearch<'_> {
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
             scanned.unknown.append(&mut step.unknown);
+            scanned.undecided.append(&mut step.undecided);
         }
+        let extracted = self
+            .extract_and_match(matcher, scanned.undecided, with_relevancy)
+            .await;
         self.queue_for_indexing(&scanned.unknown);
+        scanned.messages.append(&mut extracted?);
         Ok(scanned.messages)
+    }
+
+    /// Returns the matches among messages that lack their extracts. No thread waits for those.
+    async fn extract_and_match(
+        &self,
+        matcher: &Arc<Matcher>,
+        messages: Vec<(MessageState, MessageRecord)>,
+        with_relevancy: bool,
+    ) -> Result<Vec<FoundMessage>, StoreError> {
+        let mut found = Vec::new();
+        let Some(attachments) = self.attachments else {
+            return Ok(found);
+        };
+        let _paused = attachments.pause_indexers();
+        for (state, record) in messages {
+            self.budget.check()?;
+            let body = MessageBody {
+                group: self.group,
+                account: self.account,
+                blob: record.blob,
+            };
+            // A short disk has not stored it.
+            let extract = attachments.extract(body, Some(&self.budget)).await?;
+            let matcher = Arc::clone(matcher);
+            let budget = self.budget.clone();
+            let rescan = move |content: &GroupContent| {
+                let at_hand = |_: BlobId| Some(extract.clone());
+                budget.spend(|| {
+                    scan(
+                        &matcher,
+                        &[(state, record)],
+                        content,
+                        Some(&at_hand),
+                        with_relevancy,
+                    )
+                })
+            };
+            let scanned = self
+                .service
+                .store
+                .search_content((self.group, self.account), rescan)
+                .await?;
+            debug_assert!(scanned.undecided.is_empty(), "the extract is at hand");
+            found.extend(scanned.messages);
+        }
+        Ok(found)
     }
 }
 
@@ -317,21 +382,25 @@ fn scan(
     matcher: &Matcher,
     messages: &[(MessageState, MessageRecord)],
     content: &GroupContent,
+    read_extract: Option<ReadExtract<'_>>,
     with_relevancy: bool,
 ) -> Result<ScanResult, StoreError> {
     let mut scanned = ScanResult::default();
     for (state, record) in messages {
         let mut candidate = Candidate::new(*state, *record, content);
+        candidate.content.read_extract = read_extract;
         let matches = matcher.matches(&mut candidate)?;
         if candidate.is_body_read && matcher.is_unindexed(record.blob) {
             scanned.unknown.push(record.blob);
         }
-        if matches {
-            let relevancy = if with_relevancy {
-                matcher.relevancy(&mut candidate)?
-            } else {
-                0
-            };
+        let relevancy = if matches && with_relevancy {
+            matcher.relevancy(&mut candidate)?
+        } else {
+            0
+        };
+        if candidate.content.lacks_extract {
+            scanned.undecided.push((*state, *record));
+        } else if matches {
             scanned.messages.push(FoundMessage::new(state, relevancy));
         }
     }

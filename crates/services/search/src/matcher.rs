@@ -33,6 +33,8 @@ pub(crate) struct Matcher {
     queries: Vec<IndexQuery>,
     /// The index's response.
     lookup: Option<Arc<IndexLookup>>,
+    /// Whether the index has text that this search must not find.
+    has_wider_index: bool,
 }
 
 /// A substring to search for.
@@ -140,6 +142,7 @@ impl Matcher {
             key: Key::prepare(key, &mut context),
             queries: context.queries,
             lookup: None,
+            has_wider_index: false,
         }
     }
 
@@ -158,6 +161,11 @@ impl Matcher {
         self.lookup = Some(lookup);
     }
 
+    /// Uses the index only to rule messages out, because it has the words of attachments and this search leaves those out.
+    pub(crate) fn ignore_indexed_attachments(&mut self) {
+        self.has_wider_index = true;
+    }
+
     /// Returns whether the index was queried and does not contain the message.
     pub(crate) fn is_unindexed(&self, blob: BlobId) -> bool {
         self.lookup
@@ -168,7 +176,12 @@ impl Matcher {
     /// Returns the index's hint for a message, which is empty if the message is not indexed.
     fn hint(&self, blob: BlobId) -> Hint {
         let hint = self.lookup.as_ref().and_then(|lookup| lookup.hint(key_of(blob)));
-        hint.unwrap_or_default()
+        let hint = hint.unwrap_or_default();
+        if self.has_wider_index {
+            hint.for_part()
+        } else {
+            hint
+        }
     }
 
     /// Returns whether the message can be ruled out without its record or content.

@@ -7,6 +7,7 @@ use account_store::AccountStore;
 use opentelemetry::metrics::Meter;
 use replicas::Pool;
 
+use crate::attachments::{AttachmentOptions, Attachments};
 use crate::cpu_budget::CpuBudget;
 use crate::key_cache::MessageKeyCache;
 use crate::message_keys::ThreadKeyTable;
@@ -38,6 +39,8 @@ pub struct SearchService {
     pub(crate) sort_key_cache: MessageKeyCache<SortKeyTable>,
     pub(crate) thread_key_cache: MessageKeyCache<ThreadKeyTable>,
     text_indexes: Option<Arc<TextIndexes>>,
+    /// `None` if attachments are not searched.
+    pub(crate) attachments: Option<Attachments>,
     /// The threads for index updates, which keep them from delaying reads.
     pub(crate) text_pool: Pool,
     pub(crate) indexers: usize,
@@ -49,13 +52,20 @@ pub struct SearchService {
 impl SearchService {
     /// Creates the service. Without indexes, every search scans the messages.
     #[must_use]
-    pub fn new(store: AccountStore, options: SearchOptions, text_indexes: Option<TextIndexes>) -> Self {
+    pub fn new(
+        store: AccountStore,
+        options: SearchOptions,
+        text_indexes: Option<TextIndexes>,
+        attachments: Option<AttachmentOptions>,
+    ) -> Self {
+        let text_indexes = text_indexes.map(|indexes| indexes.with_attachments(attachments.is_some()));
         Self {
             budget: options.budget,
             refresh_timeout: options.refresh_timeout,
             sort_key_cache: MessageKeyCache::new(options.key_cache_bytes_max / 2),
             thread_key_cache: MessageKeyCache::new(options.key_cache_bytes_max / 2),
             text_indexes: text_indexes.map(Arc::new),
+            attachments: attachments.map(|options| Attachments::new(store.clone(), options)),
             text_pool: Pool::new(
                 store.environment().blocking_work(),
                 options.indexers,
@@ -82,5 +92,8 @@ impl SearchService {
     /// Registers the metrics of text searches.
     pub fn measure(&self, meter: &Meter) {
         self.times.record_into(meter);
+        if let Some(attachments) = &self.attachments {
+            attachments.measure(meter);
+        }
     }
 }

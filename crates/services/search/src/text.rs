@@ -9,6 +9,7 @@ use mail_message::search::{Casemap, PartReader, TextPiece, fold_text, header_blo
 use mailstore::StoreError;
 use mailstore::search::Comparator;
 
+use crate::attachments::Attachment;
 use crate::candidate::{Content, HEADER_BYTES_MAX};
 
 /// A searchable item in the body of a message.
@@ -25,9 +26,11 @@ pub(crate) enum BodyText<'a> {
 struct TextPart {
     header: Option<Span>,
     body: Option<(Span, PartReader)>,
+    attachment: Option<Attachment>,
 }
 
-/// Calls `visitor` with the decoded text and the header of every part, until it breaks.
+/// Calls `visitor` with the decoded text and the header of every part, and then with the text of the attached documents, until it
+/// breaks. If that text has not been extracted yet, it sets [`Content::lacks_extract`] instead.
 ///
 /// # Errors
 /// If the content cannot be read.
@@ -40,13 +43,32 @@ pub(crate) fn visit_body(
         let described = parts.iter().enumerate().map(|(index, part)| TextPart {
             header: (index > 0).then(|| part.header()),
             body: PartReader::new(&part).map(|reader| (part.body(), reader)),
+            attachment: Attachment::of(&part),
         });
         described.collect::<Vec<_>>()
     })?;
+    let mut has_document = false;
     for part in parts {
+        // The part's header is read next, nearly always from the same chunk.
+        if let Some(attachment) = part.attachment
+            && content.read_extract.is_some()
+            && !has_document
+        {
+            has_document = attachment.is_document(content)?;
+        }
         if part.visit(content, visitor)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
+    }
+    if has_document && let Some(extract) = content.extract() {
+        let piece = TextPiece {
+            source: &String::from_utf8_lossy(&extract),
+            rendered: None,
+        };
+        if visitor(BodyText::Piece(piece)).is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        return Ok(visitor(BodyText::End));
     }
     Ok(ControlFlow::Continue(()))
 }

@@ -28,7 +28,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::candidate::Content;
+use crate::attachments::{EXTRACT_VERSION, MessageBody};
+use crate::candidate::{Content, ReadExtract};
 use crate::text::indexed_text;
 use accounts::CompleteAccounts;
 use compaction::CompactionState;
@@ -55,6 +56,8 @@ pub struct TextIndexes {
     directory: PathBuf,
     /// The encrypting disk, and the directory's path on it.
     encrypted: Option<(Arc<dyn Disk>, DiskPath)>,
+    /// Identifies the indexed text. An index of another version is discarded.
+    version: String,
     opened: Mutex<LruCache<GroupId, Arc<TextIndex>>>,
     compactions: Mutex<CompactionState>,
     stats: Mutex<IndexStats>,
@@ -115,6 +118,7 @@ impl TextIndexes {
         let indexes = Self {
             directory,
             encrypted,
+            version: text_version(),
             opened: Mutex::new(LruCache::unbounded()),
             compactions: Mutex::default(),
             stats: Mutex::default(),
@@ -131,6 +135,14 @@ impl TextIndexes {
         };
         indexes.present().for_each(|group| indexes.measure(group));
         indexes
+    }
+
+    /// Says whether the indexes have the text of attachments.
+    pub(crate) fn with_attachments(mut self, has_attachments: bool) -> Self {
+        if has_attachments {
+            self.version = format!("{}-attachments{EXTRACT_VERSION}", self.version);
+        }
+        self
     }
 
     /// Queries which messages of an account cannot contain some texts. Blocks. On an error, the caller scans all
@@ -171,6 +183,15 @@ impl TextIndexes {
     /// Queues messages that a search had to scan.
     pub(crate) fn enqueue_searched(&self, group: GroupId, account: AccountId, messages: &[BlobId]) {
         self.waiting.lock().searched.add(group, account, messages);
+        self.arrived.notify_waiters();
+    }
+
+    /// Queues a message again whose batch had no time left for its attachments.
+    pub(crate) fn postpone(&self, message: MessageBody) {
+        self.waiting
+            .lock()
+            .others
+            .add(message.group, message.account, &[message.blob]);
         self.arrived.notify_waiters();
     }
 
@@ -292,13 +313,15 @@ impl TextIndexes {
     }
 
     /// Indexes messages, skipping those whose content cannot be read locally. Blocks for a time proportional to their
-    /// size. If `stop` is cancelled, the batch is left for later.
+    /// size. If `stop` is cancelled, the batch is left for later. Returns the messages that it has skipped for lack of an extract.
     pub(crate) fn add<R: ContentReader>(
         &self,
         batch: &Batch,
         reader_of: impl Fn(AccountId) -> R,
+        read_extract: Option<ReadExtract<'_>>,
         stop: &CancellationToken,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<MessageBody>, Error> {
+        let mut skipped = Vec::new();
         self.with(batch.group, |index| {
             let mut unknown = Vec::new();
             for (account, messages) in &batch.messages {
@@ -321,7 +344,13 @@ impl TextIndexes {
                     if stop.is_cancelled() {
                         return Ok(());
                     }
-                    if let Ok((header, body)) = indexed_text(&mut Content::new(blob, &reader), &mut grams) {
+                    let mut content = Content::new(blob, &reader);
+                    content.read_extract = read_extract;
+                    let text = indexed_text(&mut content, &mut grams);
+                    if content.lacks_extract {
+                        let group = batch.group;
+                        skipped.push(MessageBody { group, account, blob });
+                    } else if let Ok((header, body)) = text {
                         change.add(OwnerKey(account.0), key_of(blob), &header, &body)?;
                     }
                 }
@@ -330,7 +359,7 @@ impl TextIndexes {
         })?;
         self.responses.lock().invalidate(batch.group);
         self.measure(batch.group);
-        Ok(())
+        Ok(skipped)
     }
 
     /// Removes the indexes of groups that no longer have a replica on this node. Blocks.
@@ -432,12 +461,11 @@ impl TextIndexes {
 
     fn open_from_disk(&self, group: GroupId) -> Result<TextIndex, Error> {
         let location = self.index_directory(group);
-        let version = text_version();
         let Some((disk, path)) = &self.encrypted else {
-            return TextIndex::open(&location, &version);
+            return TextIndex::open(&location, &self.version);
         };
         let path = path.join(&group.0.to_string()).map_err(io::Error::other)?;
-        TextIndex::open_on(disk, &path, &location, &version)
+        TextIndex::open_on(disk, &path, &location, &self.version)
     }
 
     /// Discards a failed index, unless that has already happened. In that case the failure was expected, and does not

@@ -28,6 +28,8 @@ use throttle::{DiskJob, DiskPace};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::attachments::{EXTRACT_VERSION, MessageBody};
+use crate::candidate::ReadExtract;
 use crate::service::SearchService;
 use crate::text_indexes::{Batch, IndexPriority, TextIndexes};
 
@@ -39,6 +41,9 @@ const GROWTH_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Interval between checks of whether mail needs the indexes' disk space.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a batch waits for the text of attachments. The rest of it is queued again, so that other groups get their turns.
+const EXTRACTION_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The disk space available to indexes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,7 +140,7 @@ impl SearchService {
             let began = Instant::now();
             // Skipped messages are queued again later.
             if self.index_space() == IndexSpace::Ample {
-                let added = self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone());
+                let added = self.index_with_attachments(indexes, batch, is_spare, stop);
                 let added = jobs.watch(JobName::Indexing, added).await;
                 // The first failure is retried at once. A lasting one waits for the next search or completion.
                 if added.is_err() && !is_failing {
@@ -157,8 +162,12 @@ impl SearchService {
         IndexSpace::on(self.store.content_store().space_of(&directory))
     }
 
-    /// Starts the jobs that complete the indexes, and discard them while mail needs the disk space. The router reaches the other replicas.
+    /// Starts the jobs that check the text extractor, complete the indexes, and discard them while mail needs the disk space. The router
+    /// reaches the other replicas.
     pub fn spawn_jobs(self: &Arc<Self>, runner: &mut Runner, router: &Router) {
+        if let Some(attachments) = &self.attachments {
+            attachments.spawn_check(runner);
+        }
         let Some(indexes) = self.text_indexes() else {
             return;
         };
@@ -188,21 +197,64 @@ impl SearchService {
         Ok(SPACE_CHECK_INTERVAL)
     }
 
+    /// Indexes a batch, and then those of its messages whose extracts had to be made first.
+    async fn index_with_attachments(
+        &self,
+        indexes: &Arc<TextIndexes>,
+        batch: Batch,
+        is_spare: bool,
+        stop: &CancellationToken,
+    ) -> Result<(), RoundError> {
+        let skipped = self
+            .index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
+            .await?;
+        let Some(attachments) = &self.attachments else {
+            return Ok(());
+        };
+        let deadline = Instant::now() + EXTRACTION_TIME_MAX;
+        let mut extracted = Vec::new();
+        for message in skipped {
+            if Instant::now() >= deadline {
+                indexes.postpone(message);
+                continue;
+            }
+            match tokio::time::timeout_at(deadline, attachments.extract_for_index(message)).await {
+                Ok(Ok(_)) => extracted.push(message),
+                Ok(Err(error)) => {
+                    tracing::debug!(blob = %message.blob, %error, "failed to extract attachments; the next search or completion retries");
+                }
+                Err(_) => indexes.postpone(message),
+            }
+        }
+        if let Some(batch) = Batch::of(&extracted) {
+            self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the messages that it has skipped for lack of an extract.
     async fn index_batch(
         &self,
         indexes: Arc<TextIndexes>,
         batch: Batch,
         is_spare: bool,
         stop: CancellationToken,
-    ) -> Result<(), RoundError> {
+    ) -> Result<Vec<MessageBody>, RoundError> {
         let store = self.store.clone();
         let group = batch.group;
+        let extracts = self
+            .attachments
+            .as_ref()
+            .map(|_| store.content_store().extracts(group));
         let add = move || {
             let reader_of = |account| PacedReader {
                 content: GroupContent::for_scan(&store, (batch.group, account)),
                 pace: store.content_store().pacer().pace(DiskJob::Indexing),
             };
-            indexes.add(&batch, reader_of, &stop)
+            let stored = |blob: BlobId| extracts.as_ref()?.read(blob, EXTRACT_VERSION);
+            let read_extract = extracts.is_some().then_some::<ReadExtract<'_>>(&stored);
+            indexes.add(&batch, reader_of, read_extract, &stop)
         };
         let _turn = self.index_turns.read().await;
         let added = self

@@ -108,6 +108,8 @@ impl SearchService {
                 mailbox: source.mailbox,
                 since: source.since,
                 budget: budget.clone(),
+                // The matches are replicated, so they must not depend on one node's setting or extractor.
+                attachments: None,
             };
             let found = timeout(
                 self.refresh_timeout,

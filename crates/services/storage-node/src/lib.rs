@@ -59,7 +59,9 @@ pub use delivery::{
 pub use offload::{
     OffloadError, OffloadOptions, OffloadStats, OffloadTimes, Offloader, probe as probe_bucket,
 };
-pub use search::{TextIndexMetrics, TextIndexes};
+pub use search::{
+    AttachmentOptions, Extraction, ExtractorError, TextExtractor, TextIndexMetrics, TextIndexes,
+};
 
 pub use addresses::UnsettledAddresses;
 pub use events::NodeEvents;

@@ -102,7 +102,12 @@ impl Node {
             parts.external_verifiers,
             parts.decoy,
         );
-        let search = SearchService::new(store.clone(), options.for_search(), parts.text_indexes);
+        let search = SearchService::new(
+            store.clone(),
+            options.for_search(),
+            parts.text_indexes,
+            options.attachments.clone(),
+        );
         let backups = NodeBackups::new(store.clone());
         let delivery_parts = DeliveryParts {
             filter: parts.filter,

@@ -12,7 +12,7 @@ use mailstore::name_style::NameStyle;
 use mailstore::policy::EntryPolicy;
 use offload::OffloadOptions;
 use sasl::{HashParameters, LimiterOptions, Limits, LoginCacheOptions, NameRules};
-use search::SearchOptions;
+use search::{AttachmentOptions, SearchOptions};
 
 use crate::expiry::Retention;
 use crate::sweep::sweep_period;
@@ -96,6 +96,8 @@ pub struct NodeOptions {
     pub budgets: BudgetOptions,
     /// Moves old bodies to a bucket. With `None`, all stay on the nodes.
     pub offload: Option<OffloadOptions>,
+    /// Searches the text of attached documents. With `None`, searches read only the parts that are text.
+    pub attachments: Option<AttachmentOptions>,
 }
 
 /// Handling of accounts that are near their quota.

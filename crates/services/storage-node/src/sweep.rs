@@ -201,6 +201,7 @@ impl Node {
         while let Some(last) = self.sweep_range(group, *after, report).await? {
             *after = Some(last);
         }
+        self.search.sweep_extracts(group).await?;
         self.search.compact_index(group).await
     }
 

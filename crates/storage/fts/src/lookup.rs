@@ -153,6 +153,12 @@ impl Hint {
     pub fn is_certain(self, query: usize) -> bool {
         self.certain & bit(query) != 0
     }
+
+    /// Returns what still holds for a part of the indexed text: it lacks whatever the whole lacks.
+    #[must_use]
+    pub fn for_part(self) -> Self {
+        Self { certain: 0, ..self }
+    }
 }
 
 impl IndexLookup {

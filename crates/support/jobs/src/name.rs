@@ -80,6 +80,7 @@ job_names! {
     DomainLists = "domain_lists", Steps;
     DomainPolicies = "domain_policies", Steps;
     Expiry = "expiry", Steps;
+    ExtractorCheck = "extractor_check", Short;
     ForwardTargets = "forward_targets", Steps;
     GroupBootstrap = "group_bootstrap", Short;
     GroupSizes = "group_sizes", Steps;

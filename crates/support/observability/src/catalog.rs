@@ -11,10 +11,10 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, ANSWER_OUTCOME, ANSWERED, API_RESULT, CERTIFICATE, COMMAND, CONTENT, DELIVERY,
-    DIRECTION, DIRECTORY, DISK, DISK_JOB, FIRST_BACKUP, FORWARDED, INDEX, JMAP_METHOD, JMAP_RESULT, JOB,
-    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME, OUTGOING, PATH,
-    PEER, PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME,
-    VERSION, WAIT, WEBHOOK,
+    DIRECTION, DIRECTORY, DISK, DISK_JOB, EXTRACTION, FIRST_BACKUP, FORWARDED, INDEX, JMAP_METHOD,
+    JMAP_RESULT, JOB, KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NAME, NODE, OUTCOME,
+    OUTGOING, PATH, PEER, PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE,
+    TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -526,6 +526,12 @@ pub const METRICS: &[Metric] = &[
         &[INDEX],
         "Duration of text searches, by whether the full-text index was used. Searches of few messages \
          skip the index.",
+    ),
+    seconds(
+        "facteur_attachment_extraction_duration",
+        &[EXTRACTION],
+        "Duration of extracting the text of one attached document. `unreadable`: it is damaged, encrypted or beyond a limit. \
+         `interrupted`: the extractor did not start or was killed.",
     ),
     gauge(
         "facteur_text_index_waiting",

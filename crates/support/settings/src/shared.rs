@@ -58,6 +58,7 @@ const SHARED_PREFIXES: &[&str] = &[
     "sieve.redirects_max",
     "sieve.spam_",
     "sieve.virus_header",
+    "storage.attachment_search",
     "submission.srs_domain",
     "undelete.",
     "webhook.events",

@@ -165,6 +165,7 @@ fn node_options(name: &str) -> NodeOptions {
         retention: Retention::default(),
         undelete: UndeleteOptions::default(),
         offload: None,
+        attachments: None,
     }
 }
 

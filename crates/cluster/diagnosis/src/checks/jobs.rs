@@ -87,6 +87,7 @@ fn explanations(job: JobName) -> (Needs, Option<Check>) {
         JobName::BackupComparison | JobName::CatchUp => (Needs::Nodes, Some(Check::Backups)),
         JobName::TakeoverChecks | JobName::TakeoverRestores => (Needs::Nodes, Some(Check::Site)),
         JobName::Compaction
+        | JobName::ExtractorCheck
         | JobName::IndexSpace
         | JobName::Indexing
         | JobName::KeyRotation

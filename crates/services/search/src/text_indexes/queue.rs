@@ -5,6 +5,8 @@ use std::ops::Bound;
 
 use mailstore::{AccountId, BlobId, GroupId};
 
+use crate::attachments::MessageBody;
+
 /// Maximum number of messages per batch. Each index commit fsyncs several files.
 const BATCH_MESSAGES_MAX: usize = 4096;
 
@@ -16,6 +18,19 @@ const LAST: AccountId = AccountId([u8::MAX; 16]);
 pub(crate) struct Batch {
     pub(crate) group: GroupId,
     pub(super) messages: Vec<(AccountId, Vec<BlobId>)>,
+}
+
+impl Batch {
+    /// Returns a batch of messages of one group, unless there are none.
+    pub(crate) fn of(messages: &[MessageBody]) -> Option<Self> {
+        let by_account = messages.chunk_by(|one, next| one.account == next.account);
+        let blobs =
+            |some: &[MessageBody]| (some[0].account, some.iter().map(|message| message.blob).collect());
+        Some(Self {
+            group: messages.first()?.group,
+            messages: by_account.map(blobs).collect(),
+        })
+    }
 }
 
 /// Queued messages, served round-robin by group.

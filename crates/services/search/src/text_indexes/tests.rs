@@ -53,7 +53,7 @@ fn corpus() -> Messages {
 fn index_all(indexes: &TextIndexes, messages: &Messages, blobs: &[BlobId]) {
     indexes.enqueue_searched(GROUP, ACCOUNT, blobs);
     while let Some((batch, _)) = indexes.take() {
-        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new());
         added.expect("indexed");
     }
     assert_eq!(indexes.waiting(), 0);
@@ -195,7 +195,7 @@ fn compaction_drops_departed_accounts_and_deleted_messages() {
     for account in [ACCOUNT, other] {
         indexes.enqueue_searched(GROUP, account, &some);
         let (batch, _) = indexes.take().expect("a batch");
-        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new());
         added.expect("indexed");
     }
     let known = |account| {
@@ -235,7 +235,7 @@ async fn small_compactions_run_once_a_day() {
         indexes.enqueue_searched(GROUP, account, &some);
     }
     let (batch, _) = indexes.take().expect("one batch for all");
-    let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
+    let added = indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new());
     added.expect("indexed");
     let known = || {
         accounts.map(|(account, _)| {
@@ -270,7 +270,7 @@ fn only_the_failed_index_is_discarded() {
     let fill = || {
         indexes.enqueue_searched(GROUP, ACCOUNT, &some);
         let (batch, _) = indexes.take().expect("a batch");
-        indexes.add(&batch, |_| messages.clone(), &CancellationToken::new())
+        indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new())
     };
     let failed: Result<(), Error> = indexes.with(GROUP, |_| {
         indexes.retain(&[]);
@@ -301,7 +301,7 @@ fn searched_account_is_fully_indexed() {
     let mut served = Vec::new();
     while let Some((batch, priority)) = indexes.take() {
         served.push(priority);
-        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new());
         added.expect("indexed");
     }
     assert_eq!(served, [IndexPriority::Searched, IndexPriority::None]);
@@ -354,7 +354,7 @@ fn recent_query_is_cached_until_index_grows() {
     let some: Vec<BlobId> = messages.0.keys().copied().take(5).collect();
     indexes.enqueue_searched(GROUP, ACCOUNT, &some);
     let (batch, _) = indexes.take().expect("a batch");
-    let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
+    let added = indexes.add(&batch, |_| messages.clone(), None, &CancellationToken::new());
     added.expect("indexed");
     assert!(indexes.cached_response(GROUP, ACCOUNT, &queries).is_none());
 }

@@ -6,6 +6,7 @@ mod accounts;
 mod addresses;
 mod aliases;
 mod app_passwords;
+mod attachments;
 mod auto_provisioning;
 mod body_check;
 mod body_keys;

@@ -421,6 +421,11 @@ pub(super) const CONTENT: Label = Label {
     values: Values::Listed(&["body", "summary", "page"]),
 };
 
+pub(super) const EXTRACTION: Label = Label {
+    name: "outcome",
+    values: Values::Listed(&["extracted", "unreadable", "interrupted"]),
+};
+
 pub(super) const INDEX: Label = Label {
     name: "index",
     values: Values::Listed(&["used", "unused"]),

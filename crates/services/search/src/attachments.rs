@@ -1,0 +1,271 @@
+//! Search inside attachments: turns the documents of a message into one stored text, its *extract*.
+//!
+//! An extract is made when a search or the index first needs it, never at delivery. A document that the extractor cannot read has no text, and
+//! that is stored too. If the extractor itself fails, nothing is stored and the search fails, because its answer would be incomplete.
+
+mod documents;
+mod sweep;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use account_store::{AccountStore, GroupContent};
+use async_trait::async_trait;
+use bytes::Bytes;
+use jobs::{JobName, Round, Runner, Schedule};
+use lru::LruCache;
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::{Histogram, Meter};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
+
+use crate::candidate::Content;
+use crate::cpu_budget::CpuBudget;
+
+pub(crate) use documents::Attachment;
+
+/// Raise it when the text of a message's documents changes. Extracts and full-text indexes of another version are made again.
+pub(crate) const EXTRACT_VERSION: u16 = 1;
+
+/// Maximum size of the text of one message's documents.
+const EXTRACT_BYTES_MAX: usize = 200 * 1024;
+/// No further document of a message is started once its documents have taken this much CPU time.
+const MESSAGE_CPU_MAX: Duration = Duration::from_secs(10);
+/// Number of unreadable documents that are remembered.
+const UNREADABLE_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("invariant: not zero");
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const CHECK: Schedule = Schedule::new(JobName::ExtractorCheck, Duration::from_secs(5), CHECK_INTERVAL);
+
+/// Reads documents that anybody may have sent, in such a way that none can harm this process.
+#[async_trait]
+pub trait TextExtractor: fmt::Debug + Send + Sync {
+    /// Returns the first `bytes_max` of a document's text.
+    ///
+    /// # Errors
+    /// If it has failed for a reason other than the document, so that another attempt may succeed.
+    async fn extract(&self, document: Bytes, bytes_max: usize) -> Result<Extraction, ExtractorError>;
+}
+
+/// What an extractor has made of a document.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Extraction {
+    /// The text, or why the document is unreadable.
+    pub text: Result<String, String>,
+    /// The CPU time that it has taken.
+    pub cpu_time: Duration,
+}
+
+/// Why an extractor has not finished.
+#[derive(Debug, thiserror::Error)]
+pub enum ExtractorError {
+    /// It could not be started.
+    #[error("failed to start the text extractor: {0}")]
+    Start(std::io::Error),
+    /// It has ended before it read the document, or was killed.
+    #[error("the text extractor was interrupted ({0})")]
+    Interrupted(std::process::ExitStatus),
+    /// It has had too little of the CPU to finish or to reach its limit.
+    #[error("the text extractor did not finish in time")]
+    Deadline,
+}
+
+/// How a node searches attachments.
+#[derive(Clone, Debug)]
+pub struct AttachmentOptions {
+    /// Reads the documents.
+    pub extractor: Arc<dyn TextExtractor>,
+    /// Maximum number of documents that are read at once.
+    pub concurrency: usize,
+}
+
+/// Makes the extracts of a node.
+pub(crate) struct Attachments {
+    store: AccountStore,
+    extractor: Arc<dyn TextExtractor>,
+    /// One permit for each document in memory.
+    running: Semaphore,
+    /// An account, and the indexers together, extract one message at a time, so that none of them takes all permits.
+    account_turns: Mutex<BTreeMap<AccountId, Arc<tokio::sync::Mutex<()>>>>,
+    indexer_turn: tokio::sync::Mutex<()>,
+    /// Has a receiver for each search that is waiting for extracts.
+    searches: watch::Sender<()>,
+    /// The hashes of unreadable documents. Many users may get the same one, and a short disk stores no extract.
+    unreadable: Mutex<LruCache<blake3::Hash, ()>>,
+    /// Whether the last extraction was interrupted. Proxies retry a failed search many times, so only the first failure is a warning.
+    is_failing: AtomicBool,
+    durations: OnceLock<Histogram<f64>>,
+}
+
+/// A message whose extract is needed.
+#[derive(Clone, Copy)]
+pub(crate) struct MessageBody {
+    pub(crate) group: GroupId,
+    pub(crate) account: AccountId,
+    pub(crate) blob: BlobId,
+}
+
+impl Attachments {
+    pub(crate) fn new(store: AccountStore, options: AttachmentOptions) -> Self {
+        Self {
+            store,
+            extractor: options.extractor,
+            running: Semaphore::new(options.concurrency),
+            account_turns: Mutex::default(),
+            indexer_turn: tokio::sync::Mutex::new(()),
+            searches: watch::Sender::new(()),
+            unreadable: Mutex::new(LruCache::new(UNREADABLE_MAX)),
+            is_failing: AtomicBool::new(false),
+            durations: OnceLock::new(),
+        }
+    }
+
+    /// Registers the metric of extractions. Only the first call has an effect.
+    pub(crate) fn measure(&self, meter: &Meter) {
+        let histogram = || {
+            meter
+                .f64_histogram("facteur_attachment_extraction_duration")
+                .build()
+        };
+        self.durations.get_or_init(histogram);
+    }
+
+    /// Starts the job that fails while the extractor does not start, so that the operator knows before a user searches.
+    pub(crate) fn spawn_check(&self, runner: &mut Runner) {
+        let extractor = Arc::clone(&self.extractor);
+        runner.spawn(CHECK, move || check(Arc::clone(&extractor)));
+    }
+
+    /// Makes the indexers start no extraction until the result is dropped.
+    pub(crate) fn pause_indexers(&self) -> watch::Receiver<()> {
+        self.searches.subscribe()
+    }
+
+    /// As [`extract`](Self::extract), once no search is waiting.
+    pub(crate) async fn extract_for_index(&self, message: MessageBody) -> Result<Bytes, StoreError> {
+        let _turn = self.indexer_turn.lock().await;
+        self.searches.closed().await;
+        self.extract(message, None).await
+    }
+
+    /// Returns a message's extract, which it makes and stores if necessary. The extractor's time is deducted from the budget.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the extractor fails, and those of reading the message.
+    pub(crate) async fn extract(
+        &self,
+        message: MessageBody,
+        budget: Option<&CpuBudget>,
+    ) -> Result<Bytes, StoreError> {
+        let MessageBody { group, account, blob } = message;
+        let _turn = self.turn_of(account).lock_owned().await;
+        let extracts = self.store.content_store().extracts(group);
+        // Another search may have had its turn with the same message.
+        let stored = extracts.clone();
+        let read = move |_: &GroupContent| Ok(stored.read(blob, EXTRACT_VERSION));
+        if let Some(text) = self.store.search_content((group, account), read).await? {
+            return Ok(text);
+        }
+        let find = move |content: &GroupContent| documents::find(&mut Content::new(blob, content));
+        let documents = self.store.search_content((group, account), find).await?;
+        // A lost body reads as empty, but a restore may bring it back.
+        if documents.is_empty() {
+            return Ok(Bytes::new());
+        }
+        let bytes_max = EXTRACT_BYTES_MAX.min(extracts.bytes_max());
+        let mut text = String::new();
+        let mut cpu_time = Duration::ZERO;
+        for document in documents {
+            if cpu_time >= MESSAGE_CPU_MAX || text.len() >= bytes_max {
+                tracing::debug!(%account, %blob, "the attachments of a message are at a limit; skipping the rest");
+                break;
+            }
+            let (found, used) = self
+                .read_document(message, document, bytes_max - text.len())
+                .await?;
+            text.push_str(&found);
+            text.push('\n');
+            cpu_time += used;
+        }
+        if let Some(budget) = budget {
+            budget.deduct(cpu_time);
+        }
+        text.truncate(text.floor_char_boundary(bytes_max));
+        let text = Bytes::from(text);
+        let copy = text.clone();
+        let write = move |_: &GroupContent| extracts.write(blob, EXTRACT_VERSION, copy.clone());
+        if let Err(error) = self.store.search_content((group, account), write).await {
+            tracing::debug!(%account, %blob, %error, "failed to store the text of attachments; the next search extracts it again");
+        }
+        Ok(text)
+    }
+
+    fn turn_of(&self, account: AccountId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut turns = self.account_turns.lock();
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        Arc::clone(turns.entry(account).or_default())
+    }
+
+    /// Returns the text of a document, which is empty if it is unreadable, and the CPU time that it has taken.
+    async fn read_document(
+        &self,
+        message: MessageBody,
+        attachment: Attachment,
+        bytes_max: usize,
+    ) -> Result<(String, Duration), StoreError> {
+        let MessageBody { group, account, blob } = message;
+        // The semaphore is never closed.
+        let _permit = self.running.acquire().await;
+        let decode = move |content: &GroupContent| {
+            let document = attachment.decode(&mut Content::new(blob, content))?;
+            Ok(document.map(|document| (blake3::hash(&document), document)))
+        };
+        let Some((hash, document)) = self.store.search_content((group, account), decode).await? else {
+            tracing::debug!(%account, %blob, "an attachment is too large to be searched");
+            return Ok(Default::default());
+        };
+        if self.unreadable.lock().get(&hash).is_some() {
+            return Ok(Default::default());
+        }
+        let began = Instant::now();
+        let Extraction { text, cpu_time } = match self.extractor.extract(document, bytes_max).await {
+            Ok(extraction) => extraction,
+            Err(error) => {
+                self.record("interrupted", began);
+                if !self.is_failing.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(%account, %blob, %error, "failed to extract the text of an attachment; searches that need it fail");
+                }
+                return Err(StoreError::unavailable(
+                    "the text of an attachment could not be extracted",
+                ));
+            }
+        };
+        self.is_failing.store(false, Ordering::Relaxed);
+        self.record(if text.is_ok() { "extracted" } else { "unreadable" }, began);
+        if let Err(reason) = &text {
+            tracing::info!(%account, %blob, reason, "an attachment is unreadable; searches skip its text");
+            self.unreadable.lock().put(hash, ());
+        }
+        Ok((text.unwrap_or_default(), cpu_time))
+    }
+
+    fn record(&self, outcome: &'static str, began: Instant) {
+        if let Some(durations) = self.durations.get() {
+            durations.record(
+                began.elapsed().as_secs_f64(),
+                &[KeyValue::new("outcome", outcome)],
+            );
+        }
+    }
+}
+
+async fn check(extractor: Arc<dyn TextExtractor>) -> Round {
+    extractor.extract(Bytes::new(), 0).await?;
+    Ok(CHECK_INTERVAL)
+}
