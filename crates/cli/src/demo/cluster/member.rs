@@ -172,6 +172,7 @@ impl Member {
              engine = \"fjall\"\n\
              groups = {}\n\
              cache_bytes = \"32MiB\"\n\
+             attachment_search = true\n\
              reserve_bytes = \"64MiB\"\n\
              reserve_percent = 0\n",
             self.node_id(),
