@@ -314,6 +314,30 @@ SEARCHES = Row(
             ),
             runbooks=("TextIndexFails",),
         ),
+        Panel(
+            "Attachments read",
+            "Documents per second, with `storage.attachment_search`. `unreadable`: damaged, encrypted or beyond a "
+            "limit, so searches skip its text. `interrupted`: the extractor failed, and so did the search.",
+            (
+                Query(
+                    "sum by (outcome) "
+                    "(rate(facteur_attachment_extraction_duration_seconds_count{$where}[$__rate_interval]))",
+                    "{{outcome}}",
+                ),
+            ),
+            width=12,
+        ),
+        Panel(
+            "Time to read an attachment",
+            "95th percentile. The first search of a message waits this long for each of its documents.",
+            (
+                Query(
+                    quantile(0.95, "facteur_attachment_extraction_duration_seconds", "$where", "outcome"), "{{outcome}}"
+                ),
+            ),
+            unit=Unit.SECONDS,
+            width=12,
+        ),
     ),
 )
 
