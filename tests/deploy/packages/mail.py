@@ -61,3 +61,11 @@ def deliver(podman: Podman, port: int) -> None:
         agent = smtplib.LMTP("127.0.0.1", port)
     with agent:
         agent.sendmail("bo@example.org", [ADDRESS], MESSAGE)
+
+
+def finds_the_invoice(client: imaplib.IMAP4, repository: Path) -> None:
+    """Stores the demo's receipt, and searches for a word that only its PDF has."""
+    client.create("Receipts")
+    client.append("Receipts", "", "", (repository / "crates/cli/demo/receipt.eml").read_bytes())
+    client.select("Receipts")
+    assert client.search(None, "BODY", "INV-20417") == ("OK", [b"1"])

@@ -82,3 +82,11 @@ def test_mail_survives_container_replacement(podman: Podman, serve: list[str]) -
     eventually(log_in)
     with mail.session(podman, 1993) as client:
         assert mail.messages(client) == [mail.MESSAGE]
+
+
+def test_attachments_are_searched_in_a_locked_container(podman: Podman, serve: list[str], repository: Path) -> None:
+    locked = ["--read-only", "--cap-drop=all", "--security-opt=no-new-privileges"]
+    podman("run", *locked, "--env=FACTEUR_STORAGE__ATTACHMENT_SEARCH=true", *serve)
+    eventually(lambda: mail.add_account(podman, "podman", "exec", "--interactive", "server", "facteur"))
+    with mail.session(podman, 1993) as client:
+        mail.finds_the_invoice(client, repository)

@@ -147,3 +147,12 @@ def test_fail2ban_bans_password_guessing(
     eventually(is_shut_out)
     with mail.session(podman, 993):
         pass
+
+
+def test_attachments_are_searched_under_the_restrictions_of_the_unit(service: Machine, repository: Path) -> None:
+    service.follow(repository / "docs/operate/attachments.md", "Enable it")
+    service.run("systemctl", "restart", "facteur")
+    service.serves()
+    assert service.service("OOMPolicy") == "continue"
+    with mail.session(service.podman, 993) as client:
+        mail.finds_the_invoice(client, repository)
