@@ -22,6 +22,7 @@ from dataclasses import dataclass
 
 USER = "demo@example.org"
 MESSAGE = b"From: news@example.org\r\nTo: demo@example.org\r\nSubject: %d\r\n\r\nHello.\r\n"
+DOCUMENT = b"Subject: Scan\r\nContent-Type: application/pdf\r\n\r\n%%PDF-1.4 %d\r\n"
 # Client timeout, so that a suspended proxy cannot block the load.
 PATIENCE_SECONDS = 10
 PAUSE_SECONDS = 0.1
@@ -69,6 +70,13 @@ class Work:
             client.xatom("NONSENSE")
         # More than a few wrong passwords per minute would count as an attack.
         time.sleep(5)
+
+    def file_document(self, address: str) -> None:
+        """Stores a damaged PDF, which the next search has to read."""
+        with self.connect(address) as client:
+            client.login(USER, self.password)
+            client.append("Archive", None, None, DOCUMENT % time.time())
+        time.sleep(3)
 
     def poll(self, address: str) -> None:
         """Logs in over POP3."""
@@ -126,7 +134,7 @@ def main(seconds: str, password: str, authority: str, imaps: str, lmtp: str, pop
         tuple(lmtp.split(",")),
     )
     tasks = [(work.read_mail, address) for address in work.imaps] + [(work.deliver, address) for address in work.lmtp]
-    tasks.append((work.make_mistakes, work.imaps[0]))
+    tasks += [(work.make_mistakes, work.imaps[0]), (work.file_document, work.imaps[0])]
     tasks += [(work.poll, pop3s.split(",")[0]), (work.edit_scripts, managesieve.split(",")[0])]
     threads = [threading.Thread(target=work.repeat, args=task) for task in tasks]
     for thread in threads:

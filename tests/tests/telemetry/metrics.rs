@@ -67,6 +67,7 @@ fn served(server: &Server) -> BTreeSet<String> {
 fn exercise(access: &Access) {
     let mut client = Imap::login(access);
     client.append_to_inbox(&mail::message("Counted", "and measured"));
+    client.append_to_inbox(b"Content-Type: application/pdf\r\n\r\n%PDF-1.4\r\n");
     client.ok("SELECT INBOX");
     client.ok("SEARCH BODY measured");
     assert!(deliver(access, &mail::message("Delivered", "and counted")).contains("250 2.0.0"));
@@ -96,6 +97,7 @@ fn every_documented_metric_is_exported() {
         options
             .set("backup", "place", &format!("{:?}", scratch.folder("backups")))
             .set("offload", "destination", &format!("{:?}", scratch.folder("old")))
+            .set("storage", "attachment_search", "true")
             .set("telemetry", "otlp_endpoint", &collector)
             .set("encryption", "keys_file", &format!("{keys:?}"))
             .set("identity", "sources", "[\"passwd-file\", \"accounts\"]")
