@@ -86,7 +86,9 @@ pub use selection::{Candidates, Removal, candidates, deleted_surplus, lost, remo
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};
 pub(crate) use submissions::{ended_submissions, submission_log};
 pub use submissions::{submission, submissions};
-pub use transfer::{has_transfers, next_transfer, transfer_count, transfer_state, transfers};
+pub use transfer::{
+    has_transfers, next_transfer, queued_transfer, transfer_count, transfer_state, transfers,
+};
 pub use undelete::{deleted, deleted_maintenance_status};
 pub(crate) use undelete::{deleted_mailbox_rows, origins};
 pub use urlauth::{access_key_of, urlauth_target};

@@ -41,6 +41,15 @@ pub fn transfers(rows: &dyn ReadRows) -> Result<Vec<Transfer>, ReadError> {
     Ok(all)
 }
 
+/// Returns one queued transfer, without reading the others.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn queued_transfer(rows: &dyn ReadRows, number: TransferNumber) -> Result<Option<Transfer>, ReadError> {
+    let row = rows.get(&key::transfer(number))?;
+    Ok(row.map(|row| rows_of_transfers::decode(&row)).transpose()?)
+}
+
 /// Returns the state of a transfer; `None` if it is unknown or no longer retained.
 ///
 /// # Errors

@@ -465,6 +465,17 @@ fn filed_copy_and_its_original_stay_alive_until_settled() {
 }
 
 #[test]
+fn transfer_is_found_by_its_number_until_it_is_settled() {
+    let mut source = Fixture::new();
+    assert_eq!(source.run(filing(2)), Ok(Reply::Done));
+    let all = read::transfers(&source.rows).expect("intact rows");
+    source.settle(all[0].number, &Err(Rejection::NotPermitted));
+    let found = |index: usize| read::queued_transfer(&source.rows, all[index].number);
+    assert_eq!(found(0), Ok(None));
+    assert_eq!(found(1), Ok(Some(all[1].clone())));
+}
+
+#[test]
 fn filed_copies_have_a_limit_of_their_own() {
     let mut source = Fixture::new();
     assert_eq!(source.run(filing(SHARED_COPIES_MAX)), Ok(Reply::Done));
