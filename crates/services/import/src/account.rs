@@ -79,6 +79,7 @@ impl Account {
                     message,
                     size,
                     is_imported,
+                    ..
                 } = exported;
                 let flags = message.flags;
                 Some((

@@ -22,7 +22,7 @@ use tokio::task::spawn_blocking;
 pub use layout::Layout;
 pub use path::file_name;
 pub use target::FileTarget;
-pub(crate) use target::{is_empty, refuse};
+pub(crate) use target::{FileWriter, is_empty, refuse};
 pub use write::make_private;
 
 use crate::error::ImportError;

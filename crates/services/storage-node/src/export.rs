@@ -3,14 +3,14 @@
 use account_store::{read_extras, tables};
 use bytes::Bytes;
 use mailstore::import::tracked::ImportStatus;
-use mailstore::message::{DeliveryContent, StoredBlob};
+use mailstore::message::{DeliveryContent, EmailId, StoredBlob};
 use mailstore::outgoing::{Outgoing, OutgoingNumber};
 use mailstore::ports::export::{EXPORT_BYTES_MAX, EXPORT_MESSAGES_MAX};
 use mailstore::ports::{ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry, MessageWithContent};
 use mailstore::query::MailboxRef;
 use mailstore::time::Timestamp;
-use mailstore::transfer::Transfer;
-use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, UidSet};
+use mailstore::transfer::{Transfer, TransferNumber};
+use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use topology::FeatureLevel;
@@ -88,10 +88,9 @@ impl Node {
         number: OutgoingNumber,
         offset: u32,
     ) -> Result<Bytes, StoreError> {
-        let found = self.store.read_messages(account, u64::MAX, move |rows| {
-            let previous = number.0.checked_sub(1).map(OutgoingNumber);
-            Ok(queue(rows, previous, 1)?.find(|queued| queued.entry.number == number))
-        });
+        let found = self
+            .store
+            .read_messages(account, 1, move |rows| Queued::find(rows, number));
         let Queued { inline, stored, .. } = found.await?.ok_or(Rejection::NoSuchMessage)?;
         let Some(offset) = offset.checked_sub(length(inline.len())) else {
             return Ok(inline.slice(offset as usize..));
@@ -109,24 +108,30 @@ impl Node {
 /// Lists everything that an account holds. Queued and deleted mail come first, because they may soon be gone.
 pub(crate) fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> {
     let extras = read_extras(rows, tables::account(rows)?.id)?;
-    let mut items = Vec::new();
-    items.extend(queue(rows, None, usize::MAX)?.map(|queued| ExportItem::Queued(queued.entry)));
+    let outgoing = read::outgoing_after(rows, None, usize::MAX)?.into_iter();
+    let filed = read::transfers(rows)?.into_iter().filter_map(Queued::filed);
+    let queue = outgoing.map(Queued::outgoing).chain(filed);
+    let mut items: Vec<_> = queue.map(|queued| ExportItem::Queued(queued.entry)).collect();
     let deleted = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX))?;
     let mut of_unknown_origin = deleted.messages;
     for (mailbox, uids) in deleted.source_mailboxes {
         of_unknown_origin = of_unknown_origin.difference(&uids);
-        items.push(ExportItem::Deleted(Some(mailbox), uids));
+        for part in identities(rows, MailboxId::DELETED, &uids)? {
+            items.push(ExportItem::Deleted(Some(mailbox.clone()), part));
+        }
     }
-    if !of_unknown_origin.is_empty() {
-        items.push(ExportItem::Deleted(None, of_unknown_origin));
+    for part in identities(rows, MailboxId::DELETED, &of_unknown_origin)? {
+        items.push(ExportItem::Deleted(None, part));
     }
     for entry in read::mailbox_tree(rows)?.entries {
-        let mut uids = UidSet::new();
         if let Some(mailbox) = entry.mailbox.as_ref().filter(|mailbox| !mailbox.is_virtual) {
             let states = tables::changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?.changed;
-            uids.extend(states.iter().map(|state| state.uid));
+            let uids: UidSet = states.iter().map(|state| state.uid).collect();
+            for part in identities(rows, mailbox.id, &uids)? {
+                items.push(ExportItem::Messages(mailbox.id, part));
+            }
         }
-        items.push(ExportItem::Mailbox(entry, uids));
+        items.push(ExportItem::Mailbox(entry));
     }
     let scripts = extras.scripts.into_iter();
     items.extend(scripts.map(|(name, content)| ExportItem::Script(name, content)));
@@ -134,6 +139,20 @@ pub(crate) fn items(rows: &dyn ReadRows) -> Result<Vec<ExportItem>, StoreError> 
     items.extend(extras.annotations.into_iter().map(ExportItem::Annotation));
     items.extend(extras.rights.into_iter().map(ExportItem::Grant));
     Ok(items)
+}
+
+/// Returns the UID and EMAILID of these messages, in parts that each fit in one item.
+fn identities(
+    rows: &dyn ReadRows,
+    mailbox: MailboxId,
+    uids: &UidSet,
+) -> Result<Vec<Vec<(Uid, EmailId)>>, StoreError> {
+    let records = read::messages(rows, mailbox, uids, usize::MAX)?;
+    debug_assert_eq!(records.len() as u64, uids.len(), "every message has a record");
+    let parts = records.chunks(EXPORT_MESSAGES_MAX);
+    Ok(parts
+        .map(|part| part.iter().map(|record| (record.uid, record.email_id)).collect())
+        .collect())
 }
 
 /// A queued message. Its content is `inline`, followed by `stored`.
@@ -144,6 +163,16 @@ struct Queued {
 }
 
 impl Queued {
+    /// Reads one entry. Outgoing mail and transfers take their numbers from one counter.
+    fn find(rows: &dyn ReadRows, number: OutgoingNumber) -> Result<Option<Self>, StoreError> {
+        if let Some(transfer) = read::queued_transfer(rows, TransferNumber(number.0))? {
+            return Ok(Self::filed(transfer));
+        }
+        let previous = number.0.checked_sub(1).map(OutgoingNumber);
+        let next = read::outgoing_after(rows, previous, 1)?.pop();
+        Ok(next.filter(|next| next.number == number).map(Self::outgoing))
+    }
+
     fn outgoing(outgoing: Outgoing) -> Self {
         let mail = outgoing.mail;
         let scheduled = mail.hold_until();
@@ -155,9 +184,11 @@ impl Queued {
             number: outgoing.number,
             sender: mail.sender,
             recipients: mail.recipients.into_iter().map(|to| to.address).collect(),
-            created: outgoing.created,
+            created: Some(outgoing.created),
             scheduled,
             size: length(inline.len()).saturating_add(stored.map_or(0, |stored| stored.size)),
+            received: None,
+            email_id: None,
         };
         Self {
             entry,
@@ -168,15 +199,20 @@ impl Queued {
 
     /// Returns the message that a script has filed into another account. Those of other transfers are still in their mailboxes.
     fn filed(transfer: Transfer) -> Option<Self> {
-        transfer.fallback?;
+        let fallback = transfer.fallback?.copy.map(|copy| copy.message);
         let message = transfer.payload.messages.first()?;
+        // A script may have filed a changed message, for which the original is no substitute.
+        let fallback = fallback.filter(|fallback| fallback.blob == message.blob);
+        let seconds = u64::try_from(message.internal_date.seconds).ok();
         let entry = ExportedQueueEntry {
             number: OutgoingNumber(transfer.number.0),
             sender: String::new(),
             recipients: vec![format!("{} of account {}", transfer.payload.mailbox, transfer.to)],
-            created: Timestamp(transfer.number.0),
+            created: None,
             scheduled: None,
             size: message.size,
+            received: seconds.map(|seconds| Timestamp(seconds.saturating_mul(1000))),
+            email_id: Some(fallback.map_or(message.email_id, |fallback| fallback.email_id)),
         };
         Some(Self {
             entry,
@@ -187,17 +223,6 @@ impl Queued {
             }),
         })
     }
-}
-
-/// Returns `count` entries of the outgoing queue after a number, and all messages that scripts have filed into other accounts.
-fn queue(
-    rows: &dyn ReadRows,
-    after: Option<OutgoingNumber>,
-    count: usize,
-) -> Result<impl Iterator<Item = Queued> + use<>, StoreError> {
-    let outgoing = read::outgoing_after(rows, after, count)?.into_iter();
-    let filed = read::transfers(rows)?.into_iter().filter_map(Queued::filed);
-    Ok(outgoing.map(Queued::outgoing).chain(filed))
 }
 
 fn length(bytes: usize) -> u32 {
@@ -231,6 +256,7 @@ fn find(rows: &dyn ReadRows, query: &ExportQuery) -> Result<Vec<(BlobId, Exporte
             message,
             size: record.size,
             is_imported: imported.contains(state.uid),
+            email_id: Some(record.email_id),
         };
         found.push((record.blob, exported));
     })?;

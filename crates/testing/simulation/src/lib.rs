@@ -73,7 +73,7 @@ pub use reports::three_nodes;
 pub use run::{Outcome, RunOptions, run};
 pub use script::Script;
 pub use session::{PROXY, Session, add_account, log_in, login_request};
-pub use sieve_options::sieve_options;
+pub use sieve_options::{sieve_filter, sieve_options};
 pub use sites::SECOND_SITE;
 pub use slow_disk::SlowDisk;
 pub use world::{World, WorldOptions};

@@ -31,7 +31,8 @@ pub fn sieve_options() -> SieveOptions {
 }
 
 /// Returns such a filter, without site scripts.
-pub(crate) fn sieve_filter() -> Arc<dyn DeliveryFilter> {
+#[must_use]
+pub fn sieve_filter() -> Arc<dyn DeliveryFilter> {
     let options = sieve_options();
     let scripts = SiteScripts::new(None, options.language.clone());
     Arc::new(SieveFilter::new(options, Arc::new(scripts)))

@@ -1,8 +1,8 @@
 //! The export service, by which administrators read mail. Storage nodes use the same messages among themselves.
 
+use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
-use mailstore::query::TreeEntry;
-use mailstore::{DecodeError, UidSet};
+use mailstore::{DecodeError, MailboxId, Uid};
 
 use crate::call::{Collected, admin_service};
 use crate::generated::admin as proto;
@@ -20,10 +20,11 @@ mailstore::export_calls!(admin_service {
 messages! {
     (AccountSelector, ExportQuery) [(account, ExportQuery { mailbox, uids, content_offset })]
         => ExportMessagesRequest { account, mailbox, uids, content_offset => octets_from };
-    ExportedMessage => ExportedMessage { message as Required, size, is_imported => imported };
-    (TreeEntry, UidSet) [(mailbox, uids)] => ExportedMailbox { mailbox as Required, uids };
-    (Option<MailboxName>, UidSet) [(mailbox, uids)] => ExportedDeletions { mailbox, uids };
-    ExportedQueueEntry => ExportedQueueEntry { number, sender, recipients, created, scheduled, size };
+    ExportedMessage => ExportedMessage { message as Required, size, is_imported => imported, email_id };
+    (Uid, EmailId) [(uid, email_id)] => ListedMessage { uid, email_id };
+    (MailboxId, Vec<(Uid, EmailId)>) [(mailbox, messages)] => ListedMessages { mailbox, messages };
+    (Option<MailboxName>, Vec<(Uid, EmailId)>) [(mailbox, messages)] => ExportedDeletions { mailbox, messages };
+    ExportedQueueEntry => ExportedQueueEntry { number, sender, recipients, created, scheduled, size, received, email_id };
 }
 
 wrappers! {
@@ -34,8 +35,9 @@ wrappers! {
 impl Wire<proto::ExportItem> for ExportItem {
     fn into_wire(self) -> proto::ExportItem {
         let item = match self {
-            Self::Mailbox(entry, uids) => Item::Mailbox((entry, uids).into_wire()),
-            Self::Deleted(mailbox, uids) => Item::Deleted((mailbox, uids).into_wire()),
+            Self::Mailbox(entry) => Item::Mailbox(entry.into_wire()),
+            Self::Messages(mailbox, messages) => Item::Messages((mailbox, messages).into_wire()),
+            Self::Deleted(mailbox, messages) => Item::Deleted((mailbox, messages).into_wire()),
             Self::Queued(entry) => Item::Queued(entry.into_wire()),
             Self::Script(name, content) => Item::Script((name, content).into_wire()),
             Self::ActiveScript(name) => Item::ActiveScript(name.into_wire()),
@@ -48,11 +50,12 @@ impl Wire<proto::ExportItem> for ExportItem {
     fn from_wire(wire: proto::ExportItem) -> Result<Self, DecodeError> {
         // Skipping a kind that a later version has added would make an export look complete.
         match wire.item.ok_or(DecodeError::Unknown("kind of exported item"))? {
-            Item::Mailbox(mailbox) => {
-                Wire::from_wire(mailbox).map(|(entry, uids)| Self::Mailbox(entry, uids))
+            Item::Mailbox(entry) => Wire::from_wire(entry).map(Self::Mailbox),
+            Item::Messages(listed) => {
+                Wire::from_wire(listed).map(|(mailbox, messages)| Self::Messages(mailbox, messages))
             }
             Item::Deleted(deleted) => {
-                Wire::from_wire(deleted).map(|(mailbox, uids)| Self::Deleted(mailbox, uids))
+                Wire::from_wire(deleted).map(|(mailbox, messages)| Self::Deleted(mailbox, messages))
             }
             Item::Queued(entry) => Wire::from_wire(entry).map(Self::Queued),
             Item::Script(script) => {

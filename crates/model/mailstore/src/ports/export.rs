@@ -6,7 +6,8 @@ pub use super::AccountSelector;
 use super::declare::port;
 use super::{ImportedAnnotation, ImportedGrant, MessageWithContent};
 pub use crate::error::StoreError;
-use crate::ids::MailboxId;
+use crate::ids::{MailboxId, Uid};
+use crate::message::EmailId;
 use crate::name::MailboxName;
 pub use crate::outgoing::OutgoingNumber;
 use crate::query::TreeEntry;
@@ -16,7 +17,7 @@ use crate::uid_set::UidSet;
 
 /// Maximum content in one response, in bytes, excluding metadata.
 pub const EXPORT_BYTES_MAX: usize = 1024 * 1024;
-/// Maximum number of messages in one response.
+/// Maximum number of messages in one response, and in one [`ExportItem`].
 pub const EXPORT_MESSAGES_MAX: usize = 4_000;
 
 /// Selects the messages to export.
@@ -40,15 +41,19 @@ pub struct ExportedMessage {
     /// Whether it was imported from another server or from files. In a restored account, true only once an import has
     /// recognised it.
     pub is_imported: bool,
+    /// EMAILID; `None` from a leader of version 0.5.0 or earlier.
+    pub email_id: Option<EmailId>,
 }
 
 /// Something that an account holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ExportItem {
-    /// A name in the mailbox tree, and the messages that are stored there. A virtual mailbox has none.
-    Mailbox(TreeEntry, UidSet),
-    /// The mailbox that messages were deleted from, if it is still known, and their UIDs in [`MailboxId::DELETED`].
-    Deleted(Option<MailboxName>, UidSet),
+    /// A name in the mailbox tree.
+    Mailbox(TreeEntry),
+    /// Messages of a mailbox that is not virtual, ascending by UID. A large mailbox takes several items.
+    Messages(MailboxId, Vec<(Uid, EmailId)>),
+    /// The mailbox that messages were deleted from, if it is still known, and these messages in [`MailboxId::DELETED`], likewise.
+    Deleted(Option<MailboxName>, Vec<(Uid, EmailId)>),
     /// A queued message.
     Queued(ExportedQueueEntry),
     /// A Sieve script.
@@ -70,12 +75,16 @@ pub struct ExportedQueueEntry {
     pub sender: String,
     /// The remaining recipients, or the mailbox of another account into which a script has filed it.
     pub recipients: Vec<String>,
-    /// When it was queued.
-    pub created: Timestamp,
+    /// When it was queued. That is not recorded for a message that a script has filed.
+    pub created: Option<Timestamp>,
     /// The time for which its sender has scheduled it.
     pub scheduled: Option<Timestamp>,
     /// The size, in bytes.
     pub size: u32,
+    /// For a filed message: its INTERNALDATE.
+    pub received: Option<Timestamp>,
+    /// For a filed message: the EMAILID under which this account has it too, or stores it if the other one refuses it.
+    pub email_id: Option<EmailId>,
 }
 
 port! {

@@ -1,32 +1,38 @@
 //! Writes everything that the cluster has of an account, while the account is in use.
 //!
 //! A pass lists all messages at one moment, and writes those that the export lacks. If one is gone before it is read, the next
-//! pass finds it where it went. No file is removed, so a message that moves may be written in both places.
+//! pass finds it where it went, and the [`Ledger`] recognizes it there. No file is removed, so a message that moves may be written
+//! in both places.
 
+mod catalog;
+mod ledger;
 mod record;
+mod spool;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use mailstore::import::ImportedMailbox;
 use mailstore::mailbox::Mailbox;
+use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::OutgoingNumber;
-use mailstore::ports::{AccountExtras, ExportItem, ExportedQueueEntry, MessageWithContent};
-use mailstore::{MailboxId, ModSeq, StoreError, Uid, UidSet, UidValidity};
+use mailstore::ports::{ExportItem, ExportedMessage, ExportedQueueEntry, MessageWithContent};
+use mailstore::{MailboxId, ModSeq, Rejection, StoreError, Uid, UidSet};
 use serde_json::{Map, Value};
 
-use crate::account::Account;
+use crate::account::{Account, BATCH_MESSAGES};
 use crate::error::ImportError;
 use crate::files::write::create_private;
-use crate::files::{FileTarget, Layout, blocking, checksums, is_empty, make_private, refuse};
+use crate::files::{FileTarget, FileWriter, Layout, blocking, checksums, is_empty, refuse};
 use crate::identity::AccountIdentity;
-use crate::report::{Finding, FindingKind, Report};
-use crate::source::{FoundMailbox, SourceCounters};
-use crate::target::{Mode, Target};
-use crate::uids;
+use crate::report::{Finding, Report};
+use crate::target::{Mode, Target, Writer};
+use catalog::Catalog;
+use ledger::{Identity, Ledger};
+use spool::Spool;
 
 /// Maximum number of passes.
 const PASSES_MAX: usize = 5;
@@ -36,8 +42,9 @@ pub struct CompleteExport {
     account: Account,
     root: PathBuf,
     maildir: FileTarget,
-    /// The mailboxes of all passes, under the names that they have in the Maildir.
-    mailboxes: BTreeMap<(MailboxId, UidValidity), FoundMailbox>,
+    spool: Spool,
+    catalog: Catalog,
+    ledger: Ledger,
     /// The entries of the written messages in `account.json`.
     deleted: BTreeMap<Uid, Value>,
     queued: BTreeMap<OutgoingNumber, Value>,
@@ -75,9 +82,11 @@ impl CompleteExport {
         }
         Ok(Self {
             maildir: FileTarget::new(root.join("Maildir"), Layout::Maildir, identity),
+            spool: Spool::new(&root),
             account,
             root,
-            mailboxes: BTreeMap::new(),
+            catalog: Catalog::default(),
+            ledger: Ledger::default(),
             deleted: BTreeMap::new(),
             queued: BTreeMap::new(),
             report: Report {
@@ -102,50 +111,38 @@ impl CompleteExport {
         mut description: Map<String, Value>,
         mut list: impl AsyncFnMut() -> Result<Vec<ExportItem>, StoreError>,
     ) -> Result<CompleteReport, ImportError> {
-        let items = list().await.map_err(ImportError::NotListed)?;
-        let mut missing = self.pass(&items).await?;
-        let extras = self.extras(&items);
-        let mut missed_earlier = Vec::new();
-        let mut escaped = 0;
+        self.pass(&list().await.map_err(ImportError::NotListed)?).await?;
         for _ in 1..PASSES_MAX {
-            if missing.is_empty() {
+            if self.ledger.is_final() {
                 break;
             }
             match list().await {
-                Ok(items) => {
-                    let sought = messages_in(&missing);
-                    let stored = self.report.balance.stored;
-                    missed_earlier.append(&mut missing);
-                    missing = self.pass(&items).await?;
-                    // A message that is still in the account is new to the export in its new place.
-                    let seen = self.report.balance.stored - stored + messages_in(&missing);
-                    escaped += sought.saturating_sub(seen);
-                }
+                Ok(items) => self.pass(&items).await?,
                 Err(error) => {
-                    missing.push(Finding::failed("another pass", &ImportError::NotListed(error)));
+                    self.ledger.fail("another pass", &ImportError::NotListed(error));
                     break;
                 }
             }
         }
-        if escaped > 0 {
-            let reason = "they were sent, purged or moved to another account before they were read";
-            missing.push(
-                Finding::new(FindingKind::Failed, "messages that have left the account", reason)
-                    .with_messages(escaped),
-            );
-        }
-        self.record_gaps(missing, missed_earlier);
+        self.spool.remove().await?;
+        self.report.record(self.ledger.findings());
+        let extras = self.catalog.maildir_extras();
         self.report
             .record(self.maildir.extras(extras, Mode::Write).await?);
-        self.report.mailboxes = self.mailboxes.len();
+        self.report.mailboxes = self.catalog.maildirs().len();
 
-        description.extend(record::sections(&items, &self.report));
+        description.extend(record::sections(&self.catalog, &self.report));
         description.insert("deleted".to_owned(), self.deleted.values().cloned().collect());
         description.insert("queued".to_owned(), self.queued.values().cloned().collect());
         let text = format!("{:#}\n", Value::Object(description));
-        write_file(self.root.join("account.json"), text.into()).await?;
         let root = self.root.clone();
-        let digest = blocking(move || checksums::write(&root).map_err(ImportError::file(&root))).await?;
+        let digest = blocking(move || {
+            let path = root.join("account.json");
+            let written = create_private(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+            written.map_err(ImportError::file(&path))?;
+            checksums::write(&root).map_err(ImportError::file(&root))
+        });
+        let digest = digest.await?;
         Ok(CompleteReport {
             report: self.report,
             deleted: self.deleted.len(),
@@ -155,229 +152,183 @@ impl CompleteExport {
         })
     }
 
-    /// Writes the listed messages that the export lacks, and returns those that it still lacks.
-    async fn pass(&mut self, items: &[ExportItem]) -> Result<Vec<Finding>, ImportError> {
-        self.add_mailboxes(items).await?;
-        let mut missing = Vec::new();
+    /// Writes the listed messages that the export lacks, and records the outcome for each in the ledger.
+    async fn pass(&mut self, items: &[ExportItem]) -> Result<(), ImportError> {
+        self.ledger.begin_pass();
+        self.catalog.add(items);
+        let maildirs = self.catalog.maildirs();
+        self.report
+            .record(self.maildir.prepare(&maildirs, Mode::Write).await?);
+        let mut mailboxes: Vec<&Mailbox> = Vec::new();
+        let mut contents: BTreeMap<MailboxId, Vec<(Uid, EmailId)>> = BTreeMap::new();
         for item in items {
-            missing.extend(match item {
-                ExportItem::Queued(entry) => self.copy_queued(entry).await.err().map(|error| {
-                    Finding::failed(format!("queued message {}", entry.number.0), &error).with_messages(1)
-                }),
-                ExportItem::Deleted(origin, uids) => self.copy_deleted(origin.as_ref(), uids).await,
-                ExportItem::Mailbox(entry, uids) => match &entry.mailbox {
-                    Some(mailbox) => self
-                        .copy_mailbox(mailbox, uids)
-                        .await
-                        .unwrap_or_else(|error| Some(Finding::failed(&entry.name, &error))),
-                    None => None,
-                },
+            match item {
+                ExportItem::Queued(entry) => self.copy_queued(entry).await,
+                ExportItem::Deleted(origin, messages) => self.copy_deleted(origin.as_ref(), messages).await,
+                ExportItem::Mailbox(entry) => mailboxes.extend(catalog::real_mailbox(entry)),
+                ExportItem::Messages(mailbox, messages) => {
+                    contents.entry(*mailbox).or_default().extend_from_slice(messages);
+                }
                 ExportItem::Script(..)
                 | ExportItem::ActiveScript(_)
                 | ExportItem::Annotation(_)
-                | ExportItem::Grant(_) => None,
-            });
-        }
-        Ok(missing)
-    }
-
-    /// Gives each new mailbox a place in the Maildir. A mailbox keeps its place if it is renamed, so a later one may find its name taken.
-    async fn add_mailboxes(&mut self, items: &[ExportItem]) -> Result<(), ImportError> {
-        let taken: BTreeSet<_> = self.mailboxes.values().map(|found| found.name.clone()).collect();
-        for item in items {
-            if let ExportItem::Mailbox(entry, _) = item
-                && let Some(mailbox) = entry.mailbox.as_ref().filter(|mailbox| !mailbox.is_virtual)
-            {
-                let mut name = entry.name.clone();
-                if taken.contains(&name) {
-                    name = MailboxName::parse(&format!("{name} ({})", mailbox.uid_validity.get()))
-                        .unwrap_or(name);
-                }
-                let key = (mailbox.id, mailbox.uid_validity);
-                self.mailboxes.entry(key).or_insert(FoundMailbox {
-                    name,
-                    location: Bytes::new(),
-                    special_use: mailbox.special_use,
-                    subscribed: entry.subscribed,
-                });
+                | ExportItem::Grant(_) => {}
             }
         }
-        let all: Vec<_> = self.mailboxes.values().cloned().collect();
-        self.report.record(self.maildir.prepare(&all, Mode::Write).await?);
+        for mailbox in mailboxes {
+            let messages = contents.remove(&mailbox.id).unwrap_or_default();
+            self.copy_mailbox(mailbox, messages).await;
+        }
+        debug_assert!(contents.is_empty(), "every listed message is in a listed mailbox");
         Ok(())
     }
 
-    async fn copy_mailbox(
-        &mut self,
-        mailbox: &Mailbox,
-        uids: &UidSet,
-    ) -> Result<Option<Finding>, ImportError> {
-        let Some(found) = self.mailboxes.get(&(mailbox.id, mailbox.uid_validity)) else {
-            return Ok(None);
-        };
+    async fn copy_mailbox(&mut self, mailbox: &Mailbox, mut messages: Vec<(Uid, EmailId)>) {
+        let place = mailbox.name.as_str();
         let imported = ImportedMailbox {
-            name: found.name.clone(),
-            special_use: found.special_use,
-            subscribed: found.subscribed,
+            name: self.catalog.name_of(mailbox).clone(),
+            special_use: mailbox.special_use,
+            // The manifest already has the subscription.
+            subscribed: false,
             uid_validity: Some(mailbox.uid_validity),
             uid_next: mailbox.uid_next,
             highest_modseq: ModSeq::ZERO,
         };
-        let mut writer = self.maildir.open(&imported, Mode::Write).await?;
-        let wanted = uids.difference(&writer.present());
-        let write = async |_: Uid, message: MessageWithContent| match writer
-            .add(vec![message])
-            .await?
-            .refused
-            .pop()
-        {
-            Some((_, error)) => Err(error),
-            None => Ok(()),
+        let mut writer = match FileWriter::open(&self.maildir, &imported, Mode::Write).await {
+            Ok(writer) => writer,
+            Err(error) => {
+                self.ledger.fail(place, &error);
+                self.ledger.miss_all(place, &messages, &error);
+                return;
+            }
         };
-        let missing = self.copy(mailbox.name.as_str(), mailbox.id, &wanted, write).await;
-        let counters = SourceCounters {
-            uid_next: mailbox.uid_next,
-            ..SourceCounters::default()
-        };
-        writer.finish(counters, missing.is_none()).await?;
-        Ok(missing)
+        let present = writer.present();
+        messages.retain(|(uid, _)| !present.contains(*uid));
+        let file = self.spool.path().to_owned();
+        let keep =
+            async |uid: Uid, message: MessageWithContent| writer.add_file(uid, message, file.clone()).await;
+        self.copy(place, mailbox.id, &messages, keep).await;
+        if let Err(error) = writer.close(mailbox.uid_next).await {
+            self.ledger.fail(place, &error);
+        }
     }
 
-    async fn copy_deleted(&mut self, origin: Option<&MailboxName>, uids: &UidSet) -> Option<Finding> {
-        let wanted = uids
-            .iter()
-            .filter(|uid| !self.deleted.contains_key(uid))
-            .collect();
+    async fn copy_deleted(&mut self, origin: Option<&MailboxName>, messages: &[(Uid, EmailId)]) {
+        let mut wanted = messages.to_vec();
+        wanted.retain(|(uid, _)| !self.deleted.contains_key(uid));
         let root = self.root.clone();
+        let spool = self.spool.clone();
         let mut written = Vec::new();
-        let write = async |uid: Uid, message: MessageWithContent| {
+        let keep = async |uid: Uid, message: MessageWithContent| {
             let file = format!("deleted/{}.eml", uid.get());
-            write_file(root.join(&file), message.content.clone()).await?;
+            spool.move_to(root.join(&file)).await?;
             written.push((uid, record::deleted(&file, origin, &message)));
             Ok(())
         };
-        let missing = self
-            .copy("deleted mail", MailboxId::DELETED, &wanted, write)
-            .await;
+        self.copy("deleted mail", MailboxId::DELETED, &wanted, keep).await;
         self.deleted.extend(written);
-        missing
     }
 
-    /// Passes messages to `write`, and returns those that were not written.
+    /// Brings each of these messages, which ascend by UID, into the spool, and lets `keep` move it to its place.
     async fn copy(
         &mut self,
-        subject: &str,
+        place: &str,
         mailbox: MailboxId,
-        wanted: &UidSet,
-        mut write: impl AsyncFnMut(Uid, MessageWithContent) -> Result<(), ImportError>,
-    ) -> Option<Finding> {
-        let mut written = UidSet::new();
-        let copied = async {
-            let mut rest = wanted.clone();
-            while !rest.is_empty() {
-                for (uid, message) in self.account.read_batch(mailbox, &mut rest).await? {
-                    let Some(message) = message else { continue };
-                    let size = message.content.len();
-                    write(uid, message).await?;
-                    self.count(size);
-                    written.insert(uid);
+        mut wanted: &[(Uid, EmailId)],
+        mut keep: impl AsyncFnMut(Uid, MessageWithContent) -> Result<(), ImportError>,
+    ) {
+        while !wanted.is_empty() {
+            let uids: UidSet = wanted.iter().take(BATCH_MESSAGES).map(|(uid, _)| *uid).collect();
+            let last_asked = uids.last();
+            let batch = match self.account.read(mailbox, uids, 0).await {
+                Ok(batch) => batch,
+                Err(error) => {
+                    self.ledger.miss_all(place, wanted, &error);
+                    return;
                 }
+            };
+            // A full response ends early. Up to its last message, what it omits is gone.
+            let last = batch.last().and_then(|last| last.message.uid).or(last_asked);
+            let (answered, rest) = wanted.split_at(wanted.partition_point(|(uid, _)| Some(*uid) <= last));
+            wanted = rest;
+            for &(uid, id) in answered {
+                let copied = async {
+                    let exported = find(&batch, uid, id)?;
+                    self.download(mailbox, uid, id, exported).await?;
+                    keep(uid, exported.message.clone()).await?;
+                    Ok::<_, ImportError>(exported.size)
+                };
+                let copied = copied.await;
+                self.record(place, Some(uid), Identity::Email(id), copied);
             }
-            Ok::<_, ImportError>(())
-        };
-        let copied = copied.await;
-        let missing = wanted.difference(&written);
-        if missing.is_empty() {
-            return None;
         }
-        let subject = format!("{subject} UID {}", uids::written(&missing));
-        let finding = match copied {
-            Ok(()) => Finding::new(FindingKind::Failed, subject, "gone, or no replica can read it"),
-            Err(error) => Finding::failed(subject, &error),
-        };
-        Some(finding.with_messages(missing.len()))
     }
 
-    async fn copy_queued(&mut self, entry: &ExportedQueueEntry) -> Result<(), ImportError> {
+    /// Brings a message into the spool. `first` has the beginning of its content.
+    async fn download(
+        &self,
+        mailbox: MailboxId,
+        uid: Uid,
+        id: EmailId,
+        first: &ExportedMessage,
+    ) -> Result<(), ImportError> {
+        let read = async |offset: u32| {
+            let uids = UidSet::range(uid, uid);
+            let batch = self.account.read(mailbox, uids, offset as usize).await?;
+            Ok(find(&batch, uid, id)?.message.content.clone())
+        };
+        self.spool
+            .fill(first.size, first.message.content.clone(), read)
+            .await
+    }
+
+    async fn copy_queued(&mut self, entry: &ExportedQueueEntry) {
         if self.queued.contains_key(&entry.number) {
-            return Ok(());
-        }
-        let Account { storage, selector } = &self.account;
-        let mut content = Vec::new();
-        while let Some(offset) = u32::try_from(content.len())
-            .ok()
-            .filter(|offset| *offset < entry.size)
-        {
-            let part = storage.export_queued(selector, entry.number, offset).await?;
-            if part.is_empty() {
-                return Err(StoreError::ContentUnavailable.into());
-            }
-            content.extend_from_slice(&part);
+            return;
         }
         let file = format!("queued/{}.eml", entry.number.0);
-        let size = content.len();
-        write_file(self.root.join(&file), content.into()).await?;
-        self.count(size);
-        self.queued.insert(entry.number, record::queued(&file, entry));
-        Ok(())
-    }
-
-    fn count(&mut self, size: usize) {
-        self.report.balance.found += 1;
-        self.report.balance.stored += 1;
-        self.report.bytes += size as u64;
-    }
-
-    /// Reports what the last pass has missed. What only an earlier one has missed was either written later, or no longer exists.
-    fn record_gaps(&mut self, missing: Vec<Finding>, mut missed_earlier: Vec<Finding>) {
-        let mut named: BTreeSet<_> = missing.iter().map(|gap| gap.subject.clone()).collect();
-        missed_earlier.retain(|gap| named.insert(gap.subject.clone()));
-        self.report.record(missed_earlier.into_iter().map(|gap| {
-            let reason = format!(
-                "{}; a later pass has looked for it in the whole account",
-                gap.reason
-            );
-            Finding::notice(gap.subject, reason)
-        }));
-        self.report.record(missing);
-    }
-
-    /// Returns what an import of the Maildir restores besides the mail. It has no virtual mailboxes.
-    fn extras(&self, items: &[ExportItem]) -> AccountExtras {
-        let written: BTreeSet<_> = self.mailboxes.values().map(|found| &found.name).collect();
-        let mut extras = AccountExtras::default();
-        for item in items.iter().cloned() {
-            match item {
-                ExportItem::Mailbox(entry, _) if entry.mailbox.is_none() => {
-                    extras.subscriptions.push(entry.name)
-                }
-                ExportItem::Script(name, content) => extras.scripts.push((name, content)),
-                ExportItem::ActiveScript(name) => extras.active_script = Some(name),
-                ExportItem::Annotation(annotation) => extras.annotations.push(annotation),
-                ExportItem::Grant(grant) => extras.rights.push(grant),
-                ExportItem::Mailbox(..) | ExportItem::Deleted(..) | ExportItem::Queued(_) => {}
-            }
+        let copied = async {
+            let Account { storage, selector } = &self.account;
+            let read = async |offset: u32| Ok(storage.export_queued(selector, entry.number, offset).await?);
+            self.spool.fill(entry.size, Bytes::new(), read).await?;
+            self.spool.move_to(self.root.join(&file)).await?;
+            Ok::<_, ImportError>(entry.size)
+        };
+        let copied = copied.await;
+        if copied.is_ok() {
+            self.queued.insert(entry.number, record::queued(&file, entry));
         }
-        extras.rights.retain(|grant| written.contains(&grant.mailbox));
-        extras.annotations.retain(|annotation| {
-            annotation
-                .mailbox
-                .as_ref()
-                .is_none_or(|name| written.contains(name))
-        });
-        extras
+        let place = format!("queued message {}", entry.number.0);
+        let identity = entry
+            .email_id
+            .map_or(Identity::Outgoing(entry.number), Identity::Email);
+        self.record(&place, None, identity, copied);
+    }
+
+    /// Records that a message of some size was written, or why it was not.
+    fn record(
+        &mut self,
+        place: &str,
+        uid: Option<Uid>,
+        identity: Identity,
+        copied: Result<u32, ImportError>,
+    ) {
+        match copied {
+            Ok(size) => {
+                self.ledger.add(identity);
+                self.report.balance.found += 1;
+                self.report.balance.stored += 1;
+                self.report.bytes += u64::from(size);
+            }
+            Err(error) => self.ledger.miss(place, uid, identity, &error),
+        }
     }
 }
 
-fn messages_in(findings: &[Finding]) -> u64 {
-    findings.iter().map(|finding| finding.messages).sum()
-}
-
-async fn write_file(path: PathBuf, content: Bytes) -> Result<(), ImportError> {
-    blocking(move || {
-        let directory = path.parent().map_or(Ok(()), make_private);
-        let written = directory.and_then(|()| create_private(&path)?.write_all(&content));
-        written.map_err(ImportError::file(&path))
-    })
-    .await
+/// Returns a listed message from a response. If its mailbox was renumbered since the listing, the UID may be that of another.
+fn find(batch: &[ExportedMessage], uid: Uid, id: EmailId) -> Result<&ExportedMessage, StoreError> {
+    let found = batch.iter().find(|found| found.message.uid == Some(uid));
+    found
+        .filter(|found| found.email_id.is_none_or(|found| found == id))
+        .ok_or(StoreError::Rejected(Rejection::NoSuchMessage))
 }

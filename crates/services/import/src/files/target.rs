@@ -30,7 +30,7 @@ use crate::source::{AccountInventory, FoundMailbox, Source};
 use crate::state::digest;
 use crate::target::{Mode, Outcome, Target, Writer};
 use crate::uids;
-use writer::FileWriter;
+pub(crate) use writer::FileWriter;
 
 const UNVERIFIED: &str = "from an export without a manifest, and not verified as this account's";
 

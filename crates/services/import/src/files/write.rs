@@ -28,6 +28,9 @@ pub(crate) trait MailboxFiles: Send {
 
     fn add(&mut self, uid: Uid, message: &MessageWithContent) -> io::Result<()>;
 
+    /// Like [`add`](Self::add), but the content is that of a file on the same file system, which it moves. Only a Maildir can.
+    fn add_file(&mut self, uid: Uid, message: &MessageWithContent, file: &Path) -> io::Result<()>;
+
     fn update(&mut self, flags: &[(Uid, NamedFlags)], gone: &UidSet) -> io::Result<()>;
 
     fn finish(&mut self, uid_next: Option<Uid>) -> io::Result<()>;

@@ -102,6 +102,39 @@ impl MaildirFiles {
         }))
     }
 
+    /// Adds a message of `size` bytes. `create` puts its content at a path in `tmp`, and returns that file.
+    fn add_with(
+        &mut self,
+        uid: Uid,
+        message: &MessageWithContent,
+        size: u64,
+        create: impl FnOnce(&Path) -> io::Result<File>,
+    ) -> io::Result<()> {
+        let exported = Exported {
+            uid,
+            owner: self.owner,
+            date: message.internal_date,
+            size,
+        };
+        let mut added = Message {
+            path: self.folder.join("tmp").join(exported.base()),
+            base: exported.base(),
+            uidl: message.uidl.clone(),
+            overflow: Vec::new(),
+        };
+        let written = create(&added.path).and_then(|file| {
+            let seconds = u64::try_from(exported.date.seconds).unwrap_or(0);
+            file.set_modified(UNIX_EPOCH + Duration::from_secs(seconds))?;
+            let uidlist = self.uidlist.as_mut().ok_or(io::ErrorKind::NotFound)?;
+            uidlist.write_all(added.uidlist_line(uid).as_bytes())?;
+            self.set_flags(&mut added, &message.flags)
+        });
+        // The first error is the one to report.
+        written.inspect_err(|_| drop(fs::remove_file(&added.path)))?;
+        self.messages.insert(uid, added);
+        Ok(())
+    }
+
     /// Gives a message its flags, and moves it to `cur`.
     fn set_flags(&mut self, message: &mut Message, flags: &NamedFlags) -> io::Result<()> {
         let system = SYSTEM_LETTERS.iter().filter(|(flag, _)| flags.system.has(*flag));
@@ -195,31 +228,19 @@ impl MailboxFiles for MaildirFiles {
     }
 
     fn add(&mut self, uid: Uid, message: &MessageWithContent) -> io::Result<()> {
-        let exported = Exported {
-            uid,
-            owner: self.owner,
-            date: message.internal_date,
-            size: message.content.len() as u64,
-        };
-        let mut added = Message {
-            path: self.folder.join("tmp").join(exported.base()),
-            base: exported.base(),
-            uidl: message.uidl.clone(),
-            overflow: Vec::new(),
-        };
-        let mut write = || {
-            let mut file = create_private(&added.path)?;
+        self.add_with(uid, message, message.content.len() as u64, |path| {
+            let mut file = create_private(path)?;
             file.write_all(&message.content)?;
-            let seconds = u64::try_from(exported.date.seconds).unwrap_or(0);
-            file.set_modified(UNIX_EPOCH + Duration::from_secs(seconds))?;
-            let uidlist = self.uidlist.as_mut().ok_or(io::ErrorKind::NotFound)?;
-            uidlist.write_all(added.uidlist_line(uid).as_bytes())?;
-            self.set_flags(&mut added, &message.flags)
-        };
-        // The first error is the one to report.
-        write().inspect_err(|_| drop(fs::remove_file(&added.path)))?;
-        self.messages.insert(uid, added);
-        Ok(())
+            Ok(file)
+        })
+    }
+
+    fn add_file(&mut self, uid: Uid, message: &MessageWithContent, file: &Path) -> io::Result<()> {
+        let content = OpenOptions::new().write(true).open(file)?;
+        let size = content.metadata()?.len();
+        self.add_with(uid, message, size, |path| {
+            fs::rename(file, path).map(|()| content)
+        })
     }
 
     fn update(&mut self, flags: &[(Uid, NamedFlags)], gone: &UidSet) -> io::Result<()> {

@@ -190,6 +190,10 @@ impl MailboxFiles for MboxFile {
         Ok(())
     }
 
+    fn add_file(&mut self, _: Uid, _: &MessageWithContent, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     fn update(&mut self, flags: &[(Uid, NamedFlags)], gone: &UidSet) -> io::Result<()> {
         for (uid, flags) in flags {
             if let Some(Message::Old(entry)) = self.messages.get_mut(uid) {

@@ -3,11 +3,12 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::annotation::EntryName;
+use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::OutgoingNumber;
 use mailstore::ports::{
     AccountSelector, Export, ExportItem, ExportQuery, ExportedMessage, ExportedQueueEntry,
-    ImportedAnnotation, ImportedGrant,
+    ImportedAnnotation, ImportedGrant, NodeAdmin,
 };
 use mailstore::query::TreeEntry;
 use mailstore::rights::Rights;
@@ -18,13 +19,16 @@ use mailstore::{AccountId, MailboxId, StoreError, Uid, UidSet};
 use super::imports::message;
 use super::recorder::{Recorder, demo};
 use super::{DEMO, Fixture, assert_round_trip};
+use crate::NodeClient;
 use crate::generated::node::{EncodedRequest, EncodedResponse};
+use crate::status::{status, store_error};
 
 fn exported() -> Vec<ExportedMessage> {
     vec![ExportedMessage {
         message: message(7, vec![0, 200]),
         size: 9,
         is_imported: true,
+        email_id: Some(EmailId([1; 12])),
     }]
 }
 
@@ -44,15 +48,18 @@ fn items() -> Vec<ExportItem> {
         subscribed: true,
     };
     vec![
-        ExportItem::Mailbox(entry, query().uids),
-        ExportItem::Deleted(Some(MailboxName::inbox()), query().uids),
+        ExportItem::Mailbox(entry),
+        ExportItem::Messages(MailboxId(3), vec![(Uid::MIN, EmailId([1; 12]))]),
+        ExportItem::Deleted(Some(MailboxName::inbox()), vec![(Uid::MAX, EmailId([2; 12]))]),
         ExportItem::Queued(ExportedQueueEntry {
             number: OutgoingNumber(4),
             sender: "ann@example.org".to_owned(),
             recipients: vec!["ben@example.net".to_owned()],
-            created: Timestamp(5),
+            created: Some(Timestamp(5)),
             scheduled: Some(Timestamp(6)),
             size: 7,
+            received: Some(Timestamp(8)),
+            email_id: Some(EmailId([3; 12])),
         }),
         ExportItem::Script(script.clone(), "keep;".into()),
         ExportItem::ActiveScript(script),
@@ -114,6 +121,29 @@ async fn items_and_queued_mail_round_trip() {
     let read = served.client.export_queued(&demo(), OutgoingNumber(4), 2).await;
     assert_eq!(read, Ok("text".into()));
     served.assert_called(&format!("{DEMO} 4 2")).await;
+    served.finish().await;
+}
+
+/// Version 0.5.0 has no route for these calls, and neither has this server: both answer with a bare `UNIMPLEMENTED`.
+#[tokio::test]
+async fn leader_without_the_calls_is_an_error_and_not_an_empty_account() {
+    let served = Fixture::start();
+    let leader = NodeClient::new(&served.dialer);
+    let account = AccountId([7; 16]);
+    let errors = [
+        leader.exported_items(account).await.expect_err("no listing"),
+        leader
+            .exported_queued(account, OutgoingNumber(4), 0)
+            .await
+            .expect_err("no content"),
+    ];
+    for error in errors {
+        // The node that the command has called passes the error on.
+        let relayed = store_error(&status(&error));
+        assert!(!relayed.is_retryable(), "{relayed}");
+        assert!(relayed.to_string().contains("older version"), "{relayed}");
+    }
+    drop(leader);
     served.finish().await;
 }
 

@@ -3,45 +3,39 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use mailstore::name::MailboxName;
-use mailstore::ports::{ExportItem, ExportedQueueEntry, ImportedAnnotation, MessageWithContent};
+use mailstore::ports::{ExportedQueueEntry, ImportedAnnotation, MessageWithContent};
 use mailstore::time::Timestamp;
 use serde_json::{Value, json};
 
+use super::catalog::Catalog;
 use crate::flags;
 use crate::report::Report;
 
-/// Returns the mailboxes, annotations and rights among the items, and the outcome of the export.
-pub(super) fn sections(items: &[ExportItem], report: &Report) -> [(String, Value); 5] {
-    let mut mailboxes = Vec::new();
-    let mut annotations = Vec::new();
-    let mut rights = Vec::new();
-    for item in items {
-        match item {
-            ExportItem::Mailbox(entry, _) => mailboxes.push(json!({
-                "name": entry.name.as_str(),
-                "subscribed": entry.subscribed,
-                "created": entry.mailbox.as_ref().map(|mailbox| time(mailbox.created)),
-            })),
-            ExportItem::Annotation(entry) => annotations.push(annotation(entry)),
-            ExportItem::Grant(grant) => rights.push(json!({
-                "mailbox": grant.mailbox.as_str(),
-                "grantee": grant.to.as_ref().map_or("anyone", |to| to.as_str()),
-                "rights": grant.rights.to_string(),
-                "denied": grant.denied.to_string(),
-            })),
-            ExportItem::Deleted(..)
-            | ExportItem::Queued(_)
-            | ExportItem::Script(..)
-            | ExportItem::ActiveScript(_) => {}
-        }
-    }
+/// Returns the mailboxes, annotations and rights, and the outcome of the export.
+pub(super) fn sections(catalog: &Catalog, report: &Report) -> [(String, Value); 5] {
+    let mailboxes = catalog.entries.iter().map(|entry| {
+        json!({
+            "name": entry.name.as_str(),
+            "subscribed": entry.subscribed,
+            "created": entry.mailbox.as_ref().map(|mailbox| time(mailbox.created)),
+        })
+    });
+    let annotations = catalog.extras.annotations.iter().map(annotation);
+    let rights = catalog.extras.rights.iter().map(|grant| {
+        json!({
+            "mailbox": grant.mailbox.as_str(),
+            "grantee": grant.to.as_ref().map_or("anyone", |to| to.as_str()),
+            "rights": grant.rights.to_string(),
+            "denied": grant.denied.to_string(),
+        })
+    });
     let findings = report.findings.iter().map(|finding| {
         json!({ "kind": finding.kind.as_str(), "subject": finding.subject, "reason": finding.reason })
     });
     [
-        ("mailboxes".to_owned(), mailboxes.into()),
-        ("annotations".to_owned(), annotations.into()),
-        ("rights".to_owned(), rights.into()),
+        ("mailboxes".to_owned(), mailboxes.collect()),
+        ("annotations".to_owned(), annotations.collect()),
+        ("rights".to_owned(), rights.collect()),
         ("findings".to_owned(), findings.collect()),
         ("complete".to_owned(), report.is_complete().into()),
     ]
@@ -62,7 +56,8 @@ pub(super) fn queued(file: &str, entry: &ExportedQueueEntry) -> Value {
         "file": file,
         "sender": entry.sender,
         "recipients": entry.recipients,
-        "queued": time(entry.created),
+        "queued": entry.created.map(time),
+        "received": entry.received.map(time),
         "scheduled": entry.scheduled.map(time),
     })
 }

@@ -1,6 +1,11 @@
 //! Complete exports of an account that changes between the listing of a pass and its reads.
 
-use serde_json::{Map, Value};
+mod filing;
+
+use mailstore::annotation::EntryName;
+use mailstore::ports::export::EXPORT_MESSAGES_MAX;
+use mailstore::ports::{ExportItem, ImportedAnnotation};
+use serde_json::{Map, Value, json};
 
 use super::*;
 use crate::AccountIdentity;
@@ -10,6 +15,11 @@ impl Fixture {
         let info = self.account.storage.account_show(&self.account.selector).await;
         let identity = AccountIdentity::new(&info.expect("an account").account, None);
         CompleteExport::new(self.account.clone(), identity, self.path("out"), Vec::new()).expect("empty")
+    }
+
+    async fn items(&self) -> Vec<ExportItem> {
+        let items = self.account.storage.export_items(&self.account.selector).await;
+        items.expect("listed")
     }
 
     /// Runs `change` after each listing, with the number of the pass. Returns the report and the number of passes.
@@ -143,7 +153,7 @@ async fn mail_that_escapes_five_passes_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn mail_that_leaves_the_account_fails_the_export() {
+async fn mail_that_leaves_the_account_is_named_however_much_arrives() {
     let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
     fixture.create("Work", &["one", "two"]).await;
     let (report, passes) = fixture
@@ -152,22 +162,108 @@ async fn mail_that_leaves_the_account_fails_the_export() {
                 fixture.delete("Work").await;
                 let Account { storage, selector } = &fixture.account;
                 storage.deleted_purge(selector).await.expect("purged");
+                // The same content does not make them the same messages.
+                fixture.create("Work", &["one", "two", "three"]).await;
             }
         })
         .await;
-    assert_eq!((passes, report.balance.failed), (2, 2));
+    assert_eq!((passes, report.balance.stored, report.balance.failed), (2, 3, 2));
+    assert_eq!(listed(&report.findings), ["failed Work UID 1:2"]);
+    assert!(report.findings[0].reason.starts_with("left the account"));
     assert_eq!(fixture.description()["complete"], false);
 }
 
 #[tokio::test(start_paused = true)]
-async fn leader_that_cannot_list_the_queue_fails_the_export() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
-    let list = async || Err(StoreError::Internal("it runs an older version".to_owned()));
-    let exported = Box::pin(fixture.complete_export().await.run_with(Map::new(), list)).await;
-    let error = log_lines::with_causes(&exported.expect_err("no export"));
-    assert!(
-        error.contains("queue") && error.contains("older version"),
-        "{error}"
+async fn pass_is_final_if_what_it_missed_is_already_written() {
+    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    fixture.create("1", &["restless"]).await;
+    fixture.create("Work", &["slow"]).await;
+    let (report, passes) = fixture
+        .export_during(async |fixture, pass| {
+            // The first pass still reads the moved message in its old place, and the second finds the new one gone.
+            let [from, to] = [pass, pass + 1].map(|number| number.to_string());
+            fixture.create(&to, &[]).await;
+            fixture.move_all(&from, &to).await;
+            fixture.delete(if pass == 1 { "Work" } else { &from }).await;
+        })
+        .await;
+    assert_eq!((counts(&report), passes), ([2, 0, 0], 2));
+    assert_eq!(listed(&report.findings), ["notice 2 UID 1", "notice Work UID 1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mailbox_that_a_later_pass_finds_is_described_under_its_name_in_the_maildir() {
+    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    fixture.create("Work", &["one"]).await;
+    let (report, _) = fixture
+        .export_during(async |fixture, pass| {
+            if pass > 1 {
+                return;
+            }
+            fixture.create("New", &[]).await;
+            fixture.move_all("Work", "New").await;
+            fixture.delete("Work").await;
+            fixture.create("Work", &[]).await;
+            let extras = AccountExtras {
+                annotations: vec![ImportedAnnotation {
+                    mailbox: Some(name("Work")),
+                    entry: EntryName::parse("/private/comment").expect("an entry"),
+                    value: "second".into(),
+                }],
+                rights: vec![ImportedGrant {
+                    mailbox: name("New"),
+                    to: None,
+                    rights: Rights::parse("lr").expect("rights"),
+                    denied: Rights::NONE,
+                }],
+                ..AccountExtras::default()
+            };
+            let Account { storage, selector } = &fixture.account;
+            storage.import_extras(selector, extras).await.expect("stored");
+        })
+        .await;
+    assert_eq!(fixture.exported("Maildir/.New/cur"), ["one"]);
+    let validity = fixture.mailbox("Work").await.expect("a mailbox").uid_validity;
+    let namesake = format!("Work ({})", validity.get());
+    let description = fixture.description();
+    let mailboxes = description["mailboxes"].as_array().expect("a list");
+    assert_eq!(mailboxes.len(), report.mailboxes);
+    for name in ["Work", "New", namesake.as_str()] {
+        assert!(mailboxes.iter().any(|mailbox| mailbox["name"] == name), "{name}");
+    }
+    assert_eq!(
+        description["annotations"],
+        json!([{ "mailbox": namesake, "entry": "/private/comment", "value": "second" }])
     );
-    assert!(!fixture.path("out").exists());
+    assert_eq!(description["rights"][0]["mailbox"], "New");
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_mailbox_is_listed_in_parts_and_written_whole() {
+    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let count = u32::try_from(EXPORT_MESSAGES_MAX + 1).expect("a count");
+    let messages: Vec<_> = (1..=count).map(|uid| (uid, "alike")).collect();
+    fixture.import_untracked(count + 1, &messages).await;
+    let items = fixture.items().await;
+    let parts = items
+        .iter()
+        .filter(|item| matches!(item, ExportItem::Messages(..)));
+    assert_eq!(parts.count(), 2);
+    let (report, passes) = fixture.export_during(async |_, _| {}).await;
+    assert_eq!((counts(&report), passes), ([u64::from(count), 0, 0], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_to_list_again_leaves_the_missed_mail_named() {
+    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    fixture.create("Work", &["one"]).await;
+    let export = fixture.complete_export().await;
+    let mut first = Some(fixture.items().await);
+    fixture.delete("Work").await;
+    let list = async || first.take().ok_or(StoreError::OutcomeUnknown);
+    let exported = Box::pin(export.run_with(Map::new(), list)).await;
+    assert_eq!(
+        listed(&exported.expect("exported").report.findings),
+        ["failed Work UID 1", "failed another pass"]
+    );
 }

@@ -1,6 +1,7 @@
 //! Writes one mailbox of an export.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -21,7 +22,7 @@ use crate::source::{Reader, SourceCounters};
 use crate::target::{Added, Mode, Outcome, Writer};
 use crate::uids;
 
-pub(super) struct FileWriter {
+pub(crate) struct FileWriter {
     target: FileTarget,
     mailbox: ImportedMailbox,
     mode: Mode,
@@ -37,7 +38,7 @@ pub(super) struct FileWriter {
 }
 
 impl FileWriter {
-    pub(super) async fn open(
+    pub(crate) async fn open(
         target: &FileTarget,
         mailbox: &ImportedMailbox,
         mode: Mode,
@@ -67,8 +68,19 @@ impl FileWriter {
         })
     }
 
+    /// Adds a message by moving the file that holds its content; see [`MailboxFiles::add_file`].
+    pub(crate) async fn add_file(
+        &self,
+        uid: Uid,
+        message: MessageWithContent,
+        file: PathBuf,
+    ) -> Result<(), ImportError> {
+        self.change(move |files, _| files.add_file(uid, &message, &file))
+            .await
+    }
+
     /// Completes the files, records them in the manifest, and closes them.
-    async fn close(&mut self, uid_next: Option<Uid>) -> Result<(), ImportError> {
+    pub(crate) async fn close(&mut self, uid_next: Option<Uid>) -> Result<(), ImportError> {
         let key = self.key.clone();
         let before_restore = self.before_restore.clone();
         let finish = move |files: &mut dyn MailboxFiles, export: &Export| {
