@@ -1,5 +1,7 @@
 //! `facteur export --complete`, as an operator who has received an order uses it.
 
+mod old_node;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
@@ -218,6 +220,64 @@ fn export_that_would_leave_something_out_fails() {
 }
 
 #[test]
+fn alias_is_refused_with_the_address_of_its_account() {
+    let server = Server::start();
+    let scratch = Scratch::new();
+    server.admin_ok(&["alias", "add", ALICE, "sales@example.org"]);
+    let to = format!("maildir:{}", scratch.join("order").display());
+    for (address, expected) in [
+        ("sales@example.org", format!("it is an alias of {ALICE}")),
+        ("nobody@example.org", "no such account".to_owned()),
+    ] {
+        let ended = server.administer(&["export", address, "--to", &to, "--complete"], "");
+        assert_eq!(ended.status.code(), Some(65), "{ended}");
+        assert!(ended.errors.contains(&expected), "{ended}");
+    }
+    assert!(!scratch.join("order").exists());
+}
+
+/// Exports Alice's account, and returns the command's peak resident memory in bytes.
+fn peak_memory_of_export(server: &Server, root: &Path) -> usize {
+    let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True, stdout=sys.stderr); \
+                   print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
+    let kibibytes = Program::new("python3")
+        .arguments(["-c", measure])
+        .arguments([binary::path()])
+        .arguments(["--config".as_ref(), server.config_path().as_os_str()])
+        .arguments(["export", ALICE, "--complete", "--to"])
+        .arguments([format!("maildir:{}", root.display())])
+        .succeed();
+    kibibytes.trim().parse::<usize>().expect("a number") * 1024
+}
+
+#[test]
+fn memory_does_not_grow_with_stored_deleted_or_queued_messages() {
+    const BYTES: usize = 32 << 20;
+    let scratch = Scratch::new();
+    let smarthost = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let server = Server::start_with(queueing(&smarthost));
+    let mut client = Imap::login(server.access());
+    client.append_to_inbox(&mail::large_message("small", 2 << 20));
+    let small = peak_memory_of_export(&server, &scratch.join("small"));
+
+    server.admin_ok(&["forward", "set", ALICE, "elsewhere@example.net"]);
+    let message = mail::large_message("large", BYTES);
+    deliver(&server, ALICE, &message);
+    client.ok("SELECT INBOX");
+    client.ok("UID MOVE 2 Archive");
+    let uid = client.append_to_inbox(&message);
+    expunge(&mut client, uid);
+    let root = scratch.join("large");
+    let large = peak_memory_of_export(&server, &root);
+    assert!(large < small + BYTES / 2, "{small} bytes, then {large}");
+    for directory in ["Maildir/.Archive/cur", "deleted", "queued"] {
+        let found = files(&root.join(directory));
+        let is_whole = |file| fs::read(file).expect("a file").ends_with(&message);
+        assert!(!found.is_empty() && found.iter().all(is_whole), "{directory}");
+    }
+}
+
+#[test]
 fn unreadable_message_is_named_and_the_others_are_written() {
     let mut server = Server::start();
     let scratch = Scratch::new();
@@ -238,6 +298,8 @@ fn unreadable_message_is_named_and_the_others_are_written() {
         (Some(65), &json!("INBOX UID 2"))
     );
     assert_eq!(files(&root.join("Maildir/cur")).len(), 2);
+    let names = shell(&root, "ls -A").variable("LC_ALL", "C").succeed();
+    assert_eq!(names, "Maildir\nSHA256SUMS\naccount.json\n");
 }
 
 #[test]

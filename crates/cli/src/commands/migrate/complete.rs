@@ -8,10 +8,10 @@ use host::output;
 use import::{
     Account, AccountIdentity, CompleteExport, CompleteReport, Finding, FindingKind, ImportError, MailLocation,
 };
-use mailstore::AccountId;
 use mailstore::backend::BackendState;
 use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
+use mailstore::{AccountId, Rejection, StoreError};
 
 use super::connected;
 use super::show::{finding_line, report_json};
@@ -26,8 +26,19 @@ pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) 
         .map_or(AccountSelector::Address(name.clone()), AccountSelector::Id);
     let root = path.of(arguments.access.user.as_deref().unwrap_or(name.as_str()));
     connected(settings, &arguments.connection, async |storage, cluster| {
+        let shown = storage.account_show(&selector).await;
+        if matches!(shown, Err(StoreError::Rejected(Rejection::NoSuchAccount)))
+            && let Ok(owner) = storage.address_owner(name).await
+            && owner.account.address != *name
+        {
+            let owner = owner.account.address;
+            let reason = format!("failed to export {name}: it is an alias of {owner}");
+            return Err(
+                Failure::new(Exit::Data, reason).advise(format!("export {owner}, which has its mail"))
+            );
+        }
         let exported = async {
-            let info = storage.account_show(&selector).await?;
+            let info = shown?;
             let mut findings = gaps(&info.account);
             let described = admin_cli::describe_account(&info, &*storage).await;
             let mut description = described.unwrap_or_else(|error| {
