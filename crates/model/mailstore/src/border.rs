@@ -49,6 +49,10 @@ impl AccountMarks {
     pub const NEEDS_RENUMBERING: Self = Self(128);
     /// A takeover has [discarded](crate::numbering::NumberingCommand::Discard) some of its mail, which the backup may have.
     pub const HAS_DISCARDS: Self = Self(1 << 16);
+    /// Some of its messages have a MODSEQ from before a takeover; see [`RaiseModSeqs`](crate::numbering::NumberingCommand::RaiseModSeqs).
+    pub const NEEDS_NEW_MODSEQS: Self = Self(1 << 17);
+    /// A takeover has [kept](crate::numbering::NumberingCommand::KeepCaches) its UIDVALIDITY values, so they have two histories.
+    pub const KEPT_CACHES: Self = Self(1 << 18);
 
     /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
     #[must_use]

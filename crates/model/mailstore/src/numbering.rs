@@ -1,7 +1,7 @@
 //! Keeps an account's identifiers unique after changes that clients have seen were lost.
 
 use crate::BlobId;
-use crate::ids::{MailboxId, ModSeq};
+use crate::ids::{MailboxId, ModSeq, Uid};
 use crate::import::ImportedMailbox;
 use crate::message::EmailId;
 use crate::name::MailboxName;
@@ -15,6 +15,10 @@ pub const LOST_NUMBERS: u32 = 1 << 16;
 const CHANGES_PER_UID: u64 = 256;
 /// The fewest modification sequences that are skipped.
 pub const LOST_CHANGES: u64 = LOST_NUMBERS as u64 * CHANGES_PER_UID;
+/// How many UIDs a mailbox skips if it keeps its UIDVALIDITY: more than four of the largest commands assign.
+pub const LOST_UIDS: u32 = 1 << 22;
+/// The highest UID to which such a mailbox skips, because some clients store UIDs as signed numbers.
+const KEPT_UID_MAX: u32 = (1 << 31) - 1;
 /// About two years. Limits a skip, so that a wrong clock cannot exhaust a counter.
 const AGE_SECONDS_MAX: u32 = 1 << 26;
 /// No counter skips beyond this.
@@ -60,6 +64,20 @@ impl Leap {
                 .saturating_add(u64::from(LOST_NUMBERS + self.seconds) * CHANGES_PER_UID),
         )
     }
+
+    /// Returns the UID with which a mailbox continues under its old UIDVALIDITY; `None` if too few are left.
+    #[must_use]
+    pub fn kept_uid(self, next: Uid) -> Option<Uid> {
+        let skipped = next.get().checked_add(LOST_UIDS + self.seconds)?;
+        Uid::new(skipped).filter(|_| skipped <= KEPT_UID_MAX)
+    }
+
+    /// Returns the modification sequence with which such a mailbox continues.
+    #[must_use]
+    pub fn kept_modseq(self, highest: ModSeq) -> ModSeq {
+        let lost = u64::from(LOST_UIDS + self.seconds) * CHANGES_PER_UID;
+        ModSeq(highest.0.saturating_add(lost))
+    }
 }
 
 fn skipped(number: u32, more: u32) -> u32 {
@@ -80,6 +98,15 @@ pub enum NumberingCommand {
     /// Gives all messages new UIDs, once after a takeover. A lost EXPUNGE or MOVE has revived UIDs that clients saw vanish, and mbsync
     /// disregards a new UIDVALIDITY as long as its UIDs name the same messages.
     Renumber,
+    /// Takes over without new UIDVALIDITY values: skips [`LOST_UIDS`], reports the lost arrivals as vanished, and marks the account for
+    /// [`RaiseModSeqs`](Self::RaiseModSeqs). Acts as [`TakeOver`](Self::TakeOver) if a skip may not cover what the account has lost.
+    KeepCaches,
+    /// Gives new modification sequences to messages that have none since [`KeepCaches`](Self::KeepCaches), so that clients with CONDSTORE
+    /// learn of revived messages and reverted flags (RFC 7162 §3.1). The entry that finds no more of them clears the mark.
+    RaiseModSeqs {
+        /// The most messages that this entry changes.
+        messages_max: u32,
+    },
     /// Removes the messages that a takeover has left without their bodies, also from the outgoing queue. Undelete does not keep them.
     /// Retires the packs that lack their summaries.
     Discard {

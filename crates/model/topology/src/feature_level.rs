@@ -24,6 +24,8 @@ impl FeatureLevel {
     pub const CHANGED_PREDECESSOR: Self = Self(16);
     /// A slot move refuses a copy of a subject that began before its last one.
     pub const ORDERED_COPIES: Self = Self(16);
+    /// A takeover can keep the UIDVALIDITY of mailboxes.
+    pub const KEPT_CACHES: Self = Self(16);
 
     /// The level of version 0.5.0.
     pub const VERSION_0_5: Self = Self(15);

@@ -15,6 +15,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
 use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
+use mailstore::numbering::NumberingCommand;
 use mailstore::offload::PackCommand;
 use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail};
 use mailstore::policy::Guard;
@@ -178,6 +179,9 @@ fn level_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_)) => FeatureLevel::ATOMIC_ACCOUNT_CHANGES,
         AccountCommand::Webhook(WebhookCommand::ReportRefusal) => FeatureLevel::COMPLETE_EVENTS,
         AccountCommand::UpdateIndex(_) => FeatureLevel::JMAP,
+        AccountCommand::Numbering(NumberingCommand::KeepCaches | NumberingCommand::RaiseModSeqs { .. }) => {
+            FeatureLevel::KEPT_CACHES
+        }
         AccountCommand::Numbering(_) => FeatureLevel::TAKEOVERS,
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)

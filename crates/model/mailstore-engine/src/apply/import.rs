@@ -15,9 +15,10 @@ use crate::layout::row::MailboxRow;
 use crate::layout::{expunge_log, key};
 use crate::read;
 use mailstore::account::QuotaLimits;
+use mailstore::border::AccountMarks;
 use mailstore::error::Rejection;
 use mailstore::flags::NamedFlags;
-use mailstore::ids::{MailboxId, ModSeq, Uid};
+use mailstore::ids::{MailboxId, ModSeq, Uid, UidValidity};
 use mailstore::import::{ImportCommand, ImportReply, ImportedMailbox, ImportedMessage};
 use mailstore::limits::{IMPORT_MESSAGES_MAX, IMPORT_UID_HEADROOM};
 use mailstore::mailbox::SpecialUse;
@@ -75,10 +76,14 @@ fn adopt_source(work: &mut Workspace<'_>, id: MailboxId, source: &ImportedMailbo
     adopt_special_uses(work, id, source.special_use)?;
     mailbox::subscribe(work, &source.name, source.subscribed)?;
     let before = work.mailbox(id)?.mailbox.uid_validity;
+    // A salvage must not bring back a value under which clients know a surviving mailbox, which may have been renamed or deleted since.
+    let has_kept_caches = work.profile.marks.has(AccountMarks::KEPT_CACHES);
+    let may_be_known = |taken: UidValidity| has_kept_caches && taken <= work.counters.uid_validity;
     // Leave headroom for greater values.
     let taken = source
         .uid_validity
-        .filter(|taken| *taken != before && taken.get() <= u32::MAX - IMPORT_UID_HEADROOM);
+        .filter(|taken| *taken != before && taken.get() <= u32::MAX - IMPORT_UID_HEADROOM)
+        .filter(|taken| !may_be_known(*taken));
     if let Some(uid_validity) = taken {
         work.counters.uid_validity = work.counters.uid_validity.max(uid_validity);
         let modseq = work.next_modseq()?;

@@ -155,17 +155,10 @@ pub(super) fn delete(work: &mut Workspace<'_>, name: &MailboxName) -> Result<Rep
     Ok(Reply::Done)
 }
 
-/// Gives every mailbox a greater UIDVALIDITY. The counter starts at the account's creation time and increases by one
-/// per mailbox, so any value assigned in lost changes is below the current time.
-///
-/// UIDs assigned in lost changes will identify other messages, and a RESETKEY may have been lost too, so existing
-/// URLAUTH URLs must be invalidated. Accounts that this one shares mailboxes with may have lost their sharing notice.
+/// Gives every mailbox a greater UIDVALIDITY.
 pub(super) fn renew_uid_validity(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let modseq = work.next_modseq()?;
-    let now = u32::try_from(work.counters.log_time.seconds())
-        .ok()
-        .and_then(UidValidity::new);
-    work.counters.uid_validity = work.counters.uid_validity.max(now.unwrap_or(UidValidity::MIN));
+    skip_lost_uid_validities(&mut work.counters);
     for id in stored_mailboxes(work)? {
         let uid_validity = next_uid_validity(&mut work.counters)?;
         let mailbox = &mut work.mailbox_mut(id)?.mailbox;
@@ -173,6 +166,21 @@ pub(super) fn renew_uid_validity(work: &mut Workspace<'_>) -> Result<(), Abort> 
         mailbox.highest_modseq = modseq;
         work.notify(WorkEvent::Mailbox(id));
     }
+    renew_access(work)
+}
+
+/// The counter starts at the account's creation time and increases by one per mailbox, so any value assigned in lost
+/// changes is below the current time.
+pub(super) fn skip_lost_uid_validities(counters: &mut Counters) {
+    let now = u32::try_from(counters.log_time.seconds())
+        .ok()
+        .and_then(UidValidity::new);
+    counters.uid_validity = counters.uid_validity.max(now.unwrap_or(UidValidity::MIN));
+}
+
+/// UIDs assigned in lost changes may identify other messages, and a RESETKEY may have been lost too, so existing
+/// URLAUTH URLs must be invalidated. Accounts that this one shares mailboxes with may have lost their sharing notice.
+pub(super) fn renew_access(work: &mut Workspace<'_>) -> Result<(), Abort> {
     work.delete_range(key::access_keys());
     rights::resend_notices(work)?;
     work.notify(WorkEvent::Tree);

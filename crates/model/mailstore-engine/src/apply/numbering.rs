@@ -1,5 +1,7 @@
 //! Skips the identifiers that lost changes may have assigned.
 
+mod kept_caches;
+
 use super::workspace::{WorkEvent, Workspace};
 use std::collections::BTreeSet;
 
@@ -26,6 +28,8 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Resul
         NumberingCommand::SkipAhead => skip_ahead(work),
         NumberingCommand::TakeOver => take_over(work),
         NumberingCommand::Renumber => renumber(work),
+        NumberingCommand::KeepCaches => kept_caches::take_over(work),
+        NumberingCommand::RaiseModSeqs { messages_max } => kept_caches::raise_modseqs(work, *messages_max),
         NumberingCommand::Discard { saved_since, blobs } => {
             discard(work, *saved_since, &blobs.iter().copied().collect())
         }
@@ -42,13 +46,19 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Resul
     }
 }
 
-fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
+/// Returns the leap for the time since the account's previous entry.
+fn leap_of(work: &Workspace<'_>) -> Result<Leap, Abort> {
     let stored = work
         .stored()
         .get(key::COUNTERS)?
         .ok_or(Rejection::NoSuchAccount)?;
+    let saved = Counters::decode(&stored)?.log_time;
+    Ok(Leap::since(saved, work.counters.log_time))
+}
+
+fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    let leap = leap_of(work)?;
     let counters = &mut work.counters;
-    let leap = Leap::since(Counters::decode(&stored)?.log_time, counters.log_time);
     counters.next_mailbox = leap.mailbox_id(MailboxId(counters.next_mailbox)).0;
     counters.uid_validity =
         UidValidity::new(leap.number(counters.uid_validity.get())).unwrap_or(counters.uid_validity);
@@ -78,15 +88,21 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
 
 fn take_over(work: &mut Workspace<'_>) -> Result<(), Abort> {
     skip_ahead(work)?;
-    if work.has_remedies {
-        work.counters.outgoing_at_takeover = work.counters.transfer_newest.0;
-        work.keeps_expunged = true;
-    }
+    prepare_remedies(work);
     let has_known_uids = work.counters.usage.messages > 0 && !is_being_restored(work);
     work.profile
         .marks
         .set(AccountMarks::NEEDS_RENUMBERING, has_known_uids);
+    work.profile.marks.set(AccountMarks::NEEDS_NEW_MODSEQS, false);
     mailbox::renew_uid_validity(work)
+}
+
+/// Keeps what `queue import` and [`discard`] need to know of the state before a takeover.
+fn prepare_remedies(work: &mut Workspace<'_>) {
+    if work.has_remedies {
+        work.counters.outgoing_at_takeover = work.counters.transfer_newest.0;
+        work.keeps_expunged = true;
+    }
 }
 
 fn renumber(work: &mut Workspace<'_>) -> Result<(), Abort> {

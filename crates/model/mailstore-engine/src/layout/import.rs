@@ -16,6 +16,8 @@ use mailstore::limits::{IMPORT_UID_HEADROOM, IMPORT_UIDS_RESERVED};
 use mailstore::uid_set::UidSet;
 
 const INVALID: DecodeError = DecodeError::Invalid("import UID reservation");
+/// An owner that is the key of no origin.
+const NO_ORIGIN: OriginKey = [0; 16];
 
 /// The UIDs that a mailbox reserves for imports.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -74,6 +76,13 @@ impl ImportReservations {
     pub(crate) fn end(&self) -> Uid {
         let end = self.spans.last().map(UidSpan::end).max(self.reserved);
         end.unwrap_or(Uid::MIN)
+    }
+
+    /// Ends the claim of earlier imports to the mailbox's UIDs, so that no tracked import continues their numbering.
+    pub(crate) fn disown(&mut self) {
+        if self.owner.is_some() || !self.spans.is_empty() {
+            self.owner = Some(NO_ORIGIN);
+        }
     }
 
     /// Returns whether untracked imports from a source with this UIDVALIDITY kept their UIDs.

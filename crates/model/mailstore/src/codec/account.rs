@@ -107,6 +107,10 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         AccountCommand::Numbering(NumberingCommand::SkipAhead) => Kind::AccountSkipAhead(proto::Unit {}),
         AccountCommand::Numbering(NumberingCommand::TakeOver) => Kind::AccountTakeOver(proto::Unit {}),
         AccountCommand::Numbering(NumberingCommand::Renumber) => Kind::AccountRenumber(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::KeepCaches) => Kind::AccountKeepCaches(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::RaiseModSeqs { messages_max }) => {
+            Kind::AccountRaiseModseqs(*messages_max)
+        }
         AccountCommand::Numbering(NumberingCommand::Discard { saved_since, blobs }) => {
             Kind::AccountDiscard(proto::Discard {
                 saved_since: saved_since.0,

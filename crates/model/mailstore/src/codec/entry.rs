@@ -154,6 +154,7 @@ impl TryFrom<Kind> for Command {
         let at = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
             account_id(id).map(command).map(Self::Address)
         };
+        let numbering = |command| Self::Account(AccountCommand::Numbering(command));
         Ok(match kind {
             Kind::AddressReserve(id) => at(&id, |account| AddressCommand::Reserve { account })?,
             Kind::AddressActivate(id) => at(&id, |account| AddressCommand::Activate { account })?,
@@ -179,14 +180,16 @@ impl TryFrom<Kind> for Command {
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
             Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
             Kind::AccountPack(command) => Self::Account(AccountCommand::Pack(command.try_into()?)),
-            Kind::AccountSkipAhead(_) => {
-                Self::Account(AccountCommand::Numbering(NumberingCommand::SkipAhead))
+            Kind::AccountSkipAhead(_) => numbering(NumberingCommand::SkipAhead),
+            Kind::AccountTakeOver(_) => numbering(NumberingCommand::TakeOver),
+            Kind::AccountRenumber(_) => numbering(NumberingCommand::Renumber),
+            Kind::AccountKeepCaches(_) => numbering(NumberingCommand::KeepCaches),
+            Kind::AccountRaiseModseqs(messages_max) => {
+                numbering(NumberingCommand::RaiseModSeqs { messages_max })
             }
-            Kind::AccountTakeOver(_) => Self::Account(AccountCommand::Numbering(NumberingCommand::TakeOver)),
-            Kind::AccountRenumber(_) => Self::Account(AccountCommand::Numbering(NumberingCommand::Renumber)),
             Kind::AccountFinishRestoration(finish) => Self::Account(finish.try_into()?),
-            Kind::AccountDiscard(lost) => Self::Account(AccountCommand::Numbering(lost.try_into()?)),
-            Kind::AccountRestoreIds(ids) => Self::Account(AccountCommand::Numbering(ids.try_into()?)),
+            Kind::AccountDiscard(lost) => numbering(lost.try_into()?),
+            Kind::AccountRestoreIds(ids) => numbering(ids.try_into()?),
             Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
             Kind::AccountMembers(to) => Self::Account(AccountCommand::Members(to.try_into()?)),
             Kind::AccountUpdateIndex(update) => {

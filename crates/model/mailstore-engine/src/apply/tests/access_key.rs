@@ -89,12 +89,14 @@ fn key_follows_its_mailbox() {
 /// The UIDs of lost messages are reassigned, and old URLs must not resolve to the new messages.
 #[test]
 fn recovery_removes_all_keys() {
-    let mut fixture = Fixture::new();
-    fixture.provide("INBOX", 1).expect("accepted");
-    fixture.provide("Sent", 2).expect("accepted");
-    let renewed = fixture.run(Command::Account(AccountCommand::RenewUidValidity));
-    assert_eq!(renewed, Ok(Reply::Done));
-    assert_eq!([fixture.key_of("INBOX"), fixture.key_of("Sent")], [None, None]);
+    let keep_caches = AccountCommand::Numbering(mailstore::numbering::NumberingCommand::KeepCaches);
+    for command in [AccountCommand::RenewUidValidity, keep_caches] {
+        let mut fixture = Fixture::new();
+        fixture.provide("INBOX", 1).expect("accepted");
+        fixture.provide("Sent", 2).expect("accepted");
+        assert_eq!(fixture.run(Command::Account(command)), Ok(Reply::Done));
+        assert_eq!([fixture.key_of("INBOX"), fixture.key_of("Sent")], [None, None]);
+    }
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! What a takeover does about bodies and queued mail that have not arrived.
 
+mod kept_caches;
+mod model;
+
 use std::time::Duration;
 
+use mailstore::border::AccountMarks;
 use mailstore::numbering::NumberingCommand;
 use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient, SalvageOrigin};
 use mailstore::policy::ClockTrust;
@@ -9,6 +13,18 @@ use mailstore::ports::{DeliveryContent, StoredBlob};
 use mailstore::script::TrackingKey;
 
 use super::*;
+
+impl Fixture {
+    fn number(&mut self, command: NumberingCommand) {
+        self.run(Command::Account(AccountCommand::Numbering(command)))
+            .expect("applied");
+    }
+
+    fn has_mark(&self, mark: AccountMarks) -> bool {
+        let account = read::account(&self.rows).expect("intact rows");
+        account.expect("an account").marks.has(mark)
+    }
+}
 
 fn take_over(fixture: &mut Fixture, clock: Option<ClockTrust>, missing: &[u8]) {
     fixture.policy = Some(EntryPolicy {
@@ -24,9 +40,7 @@ fn take_over(fixture: &mut Fixture, clock: Option<ClockTrust>, missing: &[u8]) {
             blobs,
         },
     ] {
-        fixture
-            .run(Command::Account(AccountCommand::Numbering(command)))
-            .expect("applied");
+        fixture.number(command);
     }
 }
 

@@ -159,6 +159,8 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         proptest::sample::select(vec![
             crate::numbering::NumberingCommand::SkipAhead,
             crate::numbering::NumberingCommand::TakeOver,
+            crate::numbering::NumberingCommand::KeepCaches,
+            crate::numbering::NumberingCommand::RaiseModSeqs { messages_max: 7 },
             crate::numbering::NumberingCommand::Renumber
         ])
         .prop_map(AccountCommand::Numbering),

@@ -2,6 +2,7 @@
 
 use super::*;
 use mailstore::import::tracked::{ImportOrigin, ImportStatus, ImportStep, SourceId, TrackedImport};
+use mailstore::numbering::NumberingCommand;
 use mailstore::undelete::SelfServicePolicy;
 
 fn origin(source: u8, mailbox: &str) -> ImportOrigin {
@@ -194,4 +195,41 @@ fn untracked_import_continues_with_its_uids_once_linked() {
         .expect("linked");
     assert!(fixture.run_import(&old, &[1, 3, 4]).preserves_uids);
     assert_eq!(fixture.uids_in("INBOX"), [1, 3, 4]);
+}
+
+/// The salvage has the mailbox's UIDVALIDITY, and UIDs beyond those that the earlier import has reserved.
+#[test]
+fn salvage_keeps_uid_validity_of_restored_and_migrated_accounts() {
+    let restore: fn(&mut Fixture) = |fixture| {
+        fixture.import_mailbox(source_mailbox("INBOX", 4));
+        fixture.import_messages("INBOX", &[1, 2, 3]);
+    };
+    let migrate: fn(&mut Fixture) = |fixture| drop(fixture.run_import(&origin(1, "INBOX"), &[1, 2, 3]));
+    // The last salvage is in the directory from which the account was imported.
+    for (fill, source) in [(restore, 2), (migrate, 2), (migrate, 1)] {
+        let mut fixture = Fixture::new();
+        fill(&mut fixture);
+        fixture.fill("INBOX", 1);
+        let lost = fixture.mailbox("INBOX").uid_next.expect("UIDs are left").get();
+        let takeover = AccountCommand::Numbering(NumberingCommand::KeepCaches);
+        fixture.run(Command::Account(takeover)).expect("applied");
+        let before = fixture.mailbox("INBOX");
+        let salvaged = fixture.run_import(&origin(source, "INBOX"), &[lost]).imported;
+        let after = fixture.mailbox("INBOX");
+        assert_eq!((after.uid_validity.get(), after.messages), (VALIDITY, 5));
+        assert_eq!(salvaged.first(), before.uid_next);
+    }
+}
+
+/// Otherwise a client could take one for the other, once the user has renamed the first back.
+#[test]
+fn salvage_gives_no_second_mailbox_a_kept_uid_validity() {
+    let mut fixture = Fixture::new();
+    fixture.run_import(&origin(1, "Work"), &[1]);
+    let takeover = AccountCommand::Numbering(NumberingCommand::KeepCaches);
+    fixture.run(Command::Account(takeover)).expect("applied");
+    fixture.rename("Work", "Old").expect("renamed");
+    fixture.run_import(&origin(2, "Work"), &[2]);
+    assert_eq!(fixture.mailbox("Old").uid_validity.get(), VALIDITY);
+    assert!(fixture.mailbox("Work").uid_validity.get() > VALIDITY);
 }
