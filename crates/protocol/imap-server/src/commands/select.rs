@@ -7,6 +7,7 @@ use imap_wire::response::{self, Condition, Expunged, ResponseCode, Status};
 use imap_wire::types::{Capability, MailboxName};
 use mailstore::flags::{FlagBits, KEYWORDS_MAX};
 use mailstore::mailbox::Mailbox;
+use mailstore::numbering::LOST_CHANGES;
 use mailstore::query::{MailboxRef, MailboxSummary, Vanished};
 use mailstore::rights::Rights;
 use mailstore::small_read::{SmallRead, SmallResponse, WantedMessages};
@@ -277,6 +278,10 @@ async fn resync(store: &AccountHandle, snapshot: &Snapshot, known: &QResync) -> 
     let changes = store.changes(&MailboxRef::Id(mailbox.id), since).await?;
     let gone = match changes.vanished {
         Vanished::Exactly(gone) => gone,
+        // A takeover may have revived a message, which would make up for an expunged one in the client's sequence numbers.
+        Vanished::AllBut { .. } if snapshot.modseq().0.saturating_sub(since.0) >= LOST_CHANGES => {
+            resync.known.clone()
+        }
         Vanished::AllBut { .. } => without_matched(snapshot, known, &resync.known),
     };
     // Messages expunged after the snapshot are reported later, like any other update.
