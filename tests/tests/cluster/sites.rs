@@ -1,5 +1,6 @@
 //! A second site, from the operator's commands to the clients' sessions.
 
+mod kept_caches;
 mod lost_standby;
 mod runbook;
 

@@ -158,6 +158,12 @@ pub enum Refusal {
         /// The groups.
         groups: String,
     },
+    /// A takeover cannot keep the UIDVALIDITY of mailboxes.
+    #[error("cannot keep the clients' caches {cause}; nothing was changed. Take over without --keep-caches")]
+    CachesNotKept {
+        /// The obstacle, as an adverbial phrase.
+        cause: &'static str,
+    },
     /// A takeover would lose whole groups.
     #[error(
         "site {site} has no filled standby of {groups} on a node that responds; nothing was changed. {remedy}"

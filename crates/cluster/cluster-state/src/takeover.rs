@@ -21,7 +21,8 @@ impl ClusterState {
     /// Plans the takeover by a site.
     ///
     /// # Errors
-    /// If it is not one of two sites, the other still answers, or it lacks a group that is not to be restored.
+    /// If it is not one of two sites, the other still answers, it lacks a group that is not to be restored, or it cannot keep the
+    /// clients' caches as requested.
     pub fn plan_takeover(&self, request: &TakeoverRequest) -> Result<TakeoverPlan, Refusal> {
         let topology = &self.topology;
         let site = request.site.as_str();
@@ -37,6 +38,7 @@ impl ClusterState {
             site: site.to_owned(),
             nodes: self.survivors(site)?,
             revoked_tokens: request.revoked_tokens.clone(),
+            keeps_caches: request.keeps_caches,
             ..TakeoverPlan::default()
         };
         let mut points = Vec::new();
@@ -58,7 +60,24 @@ impl ClusterState {
         plan.voters.remove(&GroupId(0));
         plan.kept.remove(&GroupId(0));
         plan.recovery_point = points.into_iter().min().flatten();
+        if request.keeps_caches {
+            self.check_keeps_caches(request, &plan)?;
+        }
         Ok(plan)
+    }
+
+    /// Without a new UIDVALIDITY, only a skip keeps UIDs unique, so the loss must have a known bound.
+    fn check_keeps_caches(&self, request: &TakeoverRequest, plan: &TakeoverPlan) -> Result<(), Refusal> {
+        let cause = if self.topology.feature_level < FeatureLevel::KEPT_CACHES {
+            "below feature level 16"
+        } else if request.accepts_risk {
+            "with --accept-risk, which can lose changes from before the recovery point"
+        } else if plan.recovery_point.is_none() {
+            "while some group has no recovery point"
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::CachesNotKept { cause })
     }
 
     /// Adds a group to a plan. Returns its recovery point, which may be unknown, unless the group has no bearing on the plan's.
@@ -236,4 +255,25 @@ struct Survivor<'a> {
     last_term: u64,
     is_filled: bool,
     hears_other_site: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeping_caches_needs_a_recovery_point() {
+        let (topology, reports) = simulation::three_nodes(FeatureLevel::KEPT_CACHES, Some(0));
+        let cluster = ClusterState::new(topology, reports);
+        let check = |recovery_point| {
+            let plan = TakeoverPlan {
+                recovery_point,
+                ..TakeoverPlan::default()
+            };
+            cluster.check_keeps_caches(&TakeoverRequest::default(), &plan)
+        };
+        assert!(check(Some(Timestamp(1))).is_ok());
+        let refusal = check(None).expect_err("refused").to_string();
+        assert!(refusal.contains("no recovery point"), "{refusal}");
+    }
 }

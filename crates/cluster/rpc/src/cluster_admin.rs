@@ -29,6 +29,8 @@ pub struct TakeoverRequest {
     pub revoked_tokens: Vec<String>,
     /// Whether to go on although no majority of some group's standbys survives, or their bodies cannot be gathered.
     pub accepts_risk: bool,
+    /// Whether mailboxes keep their UIDVALIDITY.
+    pub keeps_caches: bool,
 }
 
 /// The state of a node.
@@ -156,7 +158,9 @@ calls! {
 }
 
 messages! {
-    TakeoverRequest => TakeOverRequest { site, uses_backup => from_backup, revoked_tokens, accepts_risk => accept_risk };
+    TakeoverRequest => TakeOverRequest {
+        site, uses_backup => from_backup, revoked_tokens, accepts_risk => accept_risk, keeps_caches => keep_caches,
+    };
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
@@ -256,6 +260,7 @@ mod tests {
             site: "south".to_owned(),
             uses_backup: true,
             accepts_risk: true,
+            keeps_caches: true,
             revoked_tokens: vec!["portal".to_owned()],
         }
     }

@@ -31,6 +31,8 @@ pub struct Reconciliation {
     pub lost_domains: BTreeSet<DomainName>,
     /// The [`salvage_since`](crate::Sites::salvage_since) of an earlier takeover that was not finished before the last one.
     pub earlier_salvage_since: Option<Timestamp>,
+    /// Whether the last takeover [keeps the clients' caches](crate::TakeoverPlan::keeps_caches).
+    pub keeps_caches: bool,
 }
 
 /// An address that two accounts have.

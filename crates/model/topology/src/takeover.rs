@@ -41,6 +41,8 @@ pub struct TakeoverPlan {
     pub lost: BTreeSet<GroupId>,
     /// The names of the API tokens that do not survive.
     pub revoked_tokens: Vec<String>,
+    /// Whether the mailboxes of the surviving groups keep their UIDVALIDITY.
+    pub keeps_caches: bool,
 }
 
 impl Topology {
@@ -163,6 +165,7 @@ impl Topology {
                 incomplete: survivors.clone(),
                 unchecked: survivors,
                 earlier_salvage_since: earlier.filter(|_| self.feature_level >= FeatureLevel::STANDBY_SETS),
+                keeps_caches: plan.keeps_caches,
                 ..Reconciliation::default()
             },
             ..Sites::default()

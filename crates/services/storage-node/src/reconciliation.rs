@@ -8,6 +8,7 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use jobs::{JobName, Round, RoundError, Runner, Schedule};
 use mailstore::address::Address;
+use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, Command as Change, Subject};
 use mailstore::domain::DomainName;
 use mailstore::numbering::NumberingCommand;
@@ -238,22 +239,29 @@ impl Membership {
     /// Others read a shared account, whose owner may never log in.
     async fn renumber_if_shared(&self, account: AccountId) -> Result<(), StoreError> {
         let store = &self.node.store;
-        let is_due = store.read_account(account, |rows| {
-            Ok(read::needs_renumbering(rows)?
-                && !(read::all_grants(rows)?.is_empty() && read::members(rows)?.is_empty()))
+        let marks = store.read_account(account, |rows| {
+            let is_shared = !(read::all_grants(rows)?.is_empty() && read::members(rows)?.is_empty());
+            let shared = read::account(rows)?.filter(|_| is_shared);
+            Ok(shared.map(|shared| shared.marks).unwrap_or_default())
         });
-        if is_due.await? {
+        let marks = marks.await?;
+        let outcome = if marks.has(AccountMarks::NEEDS_RENUMBERING) {
             let renumber = Change::Account(AccountCommand::Numbering(NumberingCommand::Renumber));
-            match store.propose_for(Subject::Account(account), None, renumber).await {
-                Ok(_) => {}
-                // Waiting for a transfer could defer everybody's mail.
-                Err(StoreError::Rejected(rejection)) => {
-                    tracing::warn!(%account, %rejection, "a shared account is renumbered only when its owner logs in");
-                }
-                Err(error) => return Err(error),
+            let proposed = store.propose_for(Subject::Account(account), None, renumber);
+            proposed.await.map(drop)
+        } else if marks.has(AccountMarks::NEEDS_NEW_MODSEQS) {
+            store.raise_modseqs(account).await
+        } else {
+            Ok(())
+        };
+        match outcome {
+            // Waiting for a transfer could defer everybody's mail.
+            Err(StoreError::Rejected(rejection)) => {
+                tracing::warn!(%account, %rejection, "a shared account is renumbered only when its owner logs in");
+                Ok(())
             }
+            outcome => outcome,
         }
-        Ok(())
     }
 
     async fn record(&self, group: GroupId, step: ReconciliationStep) -> Result<(), StoreError> {

@@ -32,10 +32,11 @@ impl Node {
         self.adopt_slots(known.slots.clone());
         // Without a recovery point, a missing body may be an old one.
         let since = known.sites.salvage_since.filter(|since| since.0 > 0);
+        let keeps_caches = known.sites.reconciliation.keeps_caches;
         let renewals = stream::iter(groups).map(|group| async move {
             let renewal = async {
                 Ok((
-                    self.renew_group(group, since).await?,
+                    self.renew_group(group, since, keeps_caches).await?,
                     self.has_discards(group).await?.then_some(group),
                 ))
             };
@@ -58,6 +59,7 @@ impl Node {
         tracing::warn!(
             groups = renewed.len(),
             accounts = renewed.iter().sum::<u64>(),
+            keeps_caches,
             "took over from the other site"
         );
         Ok(())
@@ -69,14 +71,20 @@ impl Node {
         &self,
         group: GroupId,
         recovery_point: Option<Timestamp>,
+        keeps_caches: bool,
     ) -> Result<u64, StoreError> {
         let commands = move |account| async move {
             let discard = match recovery_point {
                 Some(since) => self.incomplete_mail(group, account, since, |_| true).await?,
                 None => None,
             };
+            let skip = if keeps_caches {
+                NumberingCommand::KeepCaches
+            } else {
+                NumberingCommand::TakeOver
+            };
             // The skip comes first, because it grows with the time since the account's last entry.
-            let commands = [NumberingCommand::TakeOver].into_iter().chain(discard);
+            let commands = [skip].into_iter().chain(discard);
             Ok(commands.map(AccountCommand::Numbering).collect())
         };
         self.change_accounts(group, commands).await

@@ -27,6 +27,17 @@ const UNCHANGED_POLLS_MAX: u32 = 20;
 const NAMED_ACCOUNTS_MAX: usize = 20;
 /// How long the command waits for the nodes to compare their logs with the backup.
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(5);
+/// What a takeover does to clients, without and with `--keep-caches`.
+const RENEWED_CACHES: &str =
+    "Every session ends, and every mailbox gets a new UIDVALIDITY, so clients download their mail again.";
+const KEPT_CACHES: &str =
+    "Every session ends, but mailboxes keep their UIDVALIDITY, so clients keep their caches. The price:
+  mbsync and offlineimap delete their local copy of a lost message, which may be the last one.
+  mbsync misses a message whose move or deletion was lost, until its user synchronises afresh.
+  Until the backup has saved the takeover, a restore from it can hide new mail from clients.
+  Apple Mail and Outlook are untested.
+If the other site has served for long since that time, leave out --keep-caches: a UID could name two messages.
+Accounts that are being migrated, restored or renumbered get a new UIDVALIDITY all the same.";
 
 /// Arguments of `site takeover`.
 #[derive(Clone, Debug, Args)]
@@ -42,6 +53,9 @@ pub struct TakeoverArguments {
     /// Take over although no majority of some group's standbys survives, or their message bodies cannot be gathered
     #[arg(long)]
     accept_risk: bool,
+    /// Keep UIDVALIDITY, so that clients do not download their mail again; mbsync and offlineimap then delete their copies of lost mail
+    #[arg(long)]
+    keep_caches: bool,
     /// Take over although the other site still writes to the backup; overrides no other check
     #[arg(long)]
     force: bool,
@@ -64,6 +78,11 @@ pub(super) async fn run(
     let tokens = &snapshot.topology.api_tokens;
     let is_known = |name: &String| tokens.values().any(|token| token.name == *name);
     if has_taken_over(snapshot, site) {
+        if arguments.keep_caches && !snapshot.topology.sites.reconciliation.keeps_caches {
+            return Err(CliError::InvalidState(
+                "the site has taken over already, with new UIDVALIDITY values; to wait for it, repeat the command without --keep-caches",
+            ));
+        }
         if arguments.revoke_token.iter().any(is_known) {
             return Err(CliError::InvalidState(
                 "the site has taken over already, and that API token is valid; revoke it with `facteur token revoke`",
@@ -79,6 +98,7 @@ pub(super) async fn run(
             site: site.to_owned(),
             uses_backup: arguments.from_backup,
             accepts_risk: arguments.accept_risk,
+            keeps_caches: arguments.keep_caches,
             revoked_tokens: arguments.revoke_token.clone(),
         };
         let plan = snapshot.plan_takeover(&request)?;
@@ -290,10 +310,15 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
         None => "The last changes may be lost; how many is unknown, because some group has no recovery point"
             .to_owned(),
     };
+    let caches = if plan.keeps_caches {
+        KEPT_CACHES
+    } else {
+        RENEWED_CACHES
+    };
     let mut text = format!(
         "Site {site} will continue without {removed}, which can only return empty.\n\
          {loss}: mail, flags and deletions, and changes of accounts, passwords and rights.\n\
-         Every session ends, and every mailbox gets a new UIDVALIDITY, so clients download their mail again.\n\
+         {caches}\n\
          If the other site may still run, first cut off its clients and MTAs."
     );
     if let Some(groups) = format_groups(&plan.kept.keys().copied().collect::<Vec<_>>()) {

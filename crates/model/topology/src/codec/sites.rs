@@ -39,6 +39,7 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
         given_up_groups: numbers(&sites.reconciliation.given_up),
         lost_domains: write_domains(&sites.reconciliation.lost_domains),
         earlier_salvage_since: sites.reconciliation.earlier_salvage_since.map(|time| time.0),
+        keeps_caches: sites.reconciliation.keeps_caches,
         duplicates: sites
             .reconciliation
             .duplicates
@@ -99,6 +100,7 @@ impl TryFrom<proto::Sites> for Sites {
                 given_up: groups(wire.given_up_groups),
                 lost_domains: read_domains(&wire.lost_domains)?,
                 earlier_salvage_since: wire.earlier_salvage_since.map(Timestamp),
+                keeps_caches: wire.keeps_caches,
                 incomplete: groups(wire.incomplete_groups),
                 unchecked: groups(wire.unchecked_groups),
                 kept: wire.kept.map(|kept| super::slots(&kept.slots)).transpose()?,

@@ -47,6 +47,7 @@ fn sites() -> topology::Sites {
                 .into_iter()
                 .collect(),
             earlier_salvage_since: Some(mailstore::time::Timestamp(5)),
+            keeps_caches: true,
             incomplete: [GroupId(2)].into(),
             unchecked: [GroupId(3)].into(),
             kept: Some([mailstore::Slot(4)].into_iter().collect()),

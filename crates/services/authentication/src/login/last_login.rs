@@ -1,4 +1,4 @@
-//! Records the logins to an account, with at most one entry a day of each kind, and renumbers its messages after a takeover.
+//! Records the logins to an account, with at most one entry a day of each kind, and gives its messages new UIDs or MODSEQs after a takeover.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use account_store::AccountStore;
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::StoreError;
+use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::last_use::RECORD_INTERVAL;
 use mailstore::login::LoginChange;
@@ -46,6 +47,7 @@ impl SaslExchange for Recorded {
 async fn record(store: &AccountStore, login: &Login) -> Result<(), StoreError> {
     let account = login.account;
     if login.master.is_some() {
+        store.raise_modseqs(account).await?;
         return store.record_use(account).await;
     }
     let now = store.steady_now();
@@ -55,14 +57,18 @@ async fn record(store: &AccountStore, login: &Login) -> Result<(), StoreError> {
             Some(last) => last.after(RECORD_INTERVAL) <= now,
             None => read::is_active(rows)?,
         };
-        let renumber =
-            read::needs_renumbering(rows)?.then_some(AccountCommand::Numbering(NumberingCommand::Renumber));
-        Ok([
-            renumber,
-            is_due.then_some(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now))),
-        ])
+        let marks = read::account(rows)?.map(|found| found.marks);
+        Ok((is_due, marks.unwrap_or_default()))
     });
-    for command in due.await?.into_iter().flatten() {
+    let (is_due, marks) = due.await?;
+    if marks.has(AccountMarks::NEEDS_NEW_MODSEQS) {
+        store.raise_modseqs(account).await?;
+    }
+    let renumber = marks
+        .has(AccountMarks::NEEDS_RENUMBERING)
+        .then_some(AccountCommand::Numbering(NumberingCommand::Renumber));
+    let record_login = is_due.then_some(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now)));
+    for command in [renumber, record_login].into_iter().flatten() {
         store
             .propose_for(Subject::Account(account), None, Command::Account(command))
             .await?;

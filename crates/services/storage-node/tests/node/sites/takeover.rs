@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod disasters;
+mod kept_caches;
 mod majority;
 mod switchover;
 
