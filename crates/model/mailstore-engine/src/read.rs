@@ -75,11 +75,11 @@ pub use outgoing::{
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub(crate) use removals::single_removals;
 pub use requests::recorded;
+pub(crate) use rights::members_row;
 pub use rights::{
-    access, all_grants, grants_on, has_rights_in_any_mailbox, members, memberships, next_sharing_notice,
-    rights, rights_above, sharers,
+    access, all_grants, grants_on, has_rights_in_any_mailbox, is_member, members, memberships,
+    next_sharing_notice, rights, rights_above, sharers,
 };
-pub(crate) use rights::{is_member, members_row};
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub(crate) use selection::all_removals;
 pub use selection::{Candidates, Removal, candidates, deleted_surplus, lost, removal, removed_uids};

@@ -228,6 +228,8 @@ pub struct AccountInfo {
     pub app_passwords: Vec<AppPassword>,
     /// The user of an identity source to whom it is tied.
     pub source_key: Option<SourceKey>,
+    /// The names under which that source knows its owner, if it does not find them by its address.
+    pub login_names: BTreeSet<Address>,
     /// Its copy of its domain's policy.
     pub domain_policy: DomainPolicy,
     /// Whether it is only suspended because its domain is.

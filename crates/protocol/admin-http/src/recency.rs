@@ -262,12 +262,13 @@ mod tests {
             expires: at(600),
             authenticated: Some(at(0)),
             hash_digest: None,
+            login_name: None,
             active: None,
         };
         assert_eq!(Recency::of(&login, at(9)), Recency::Recent);
-        assert_eq!(after_action(login, at(10)), None);
+        assert_eq!(after_action(login.clone(), at(10)), None);
 
-        let mut claims = login;
+        let mut claims = login.clone();
         for minute in (9..=540).step_by(9) {
             claims = after_action(claims, at(minute)).expect("a replacement");
         }

@@ -122,7 +122,12 @@ impl Directory for Storage {
 
 #[async_trait]
 impl SourceLogins for Storage {
-    async fn source_login(&self, _: AccountId, _: IpAddr) -> Result<SourceLogin, StoreError> {
+    async fn source_login(
+        &self,
+        _: AccountId,
+        _: IpAddr,
+        _: Option<Address>,
+    ) -> Result<SourceLogin, StoreError> {
         Err(REACHED)
     }
 }

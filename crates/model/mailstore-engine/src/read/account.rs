@@ -64,6 +64,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         return Ok(None);
     };
     let source_key = profile.credentials.source_key();
+    let login_names = profile.credentials.login_names().into_iter().collect();
     let is_from_source = profile.credentials.0.starts_with(&[Credentials::AT_SOURCE])
         || profile.marks.has(AccountMarks::TEAM_FROM_SOURCE);
     let profile = Profile {
@@ -85,6 +86,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         login_rules: login_rules(rows)?,
         app_passwords,
         source_key,
+        login_names,
         last_login: last_use.login,
         last_use: last_use.latest(),
         is_from_source,

@@ -199,6 +199,7 @@ proptest! {
         let domain_policy = crate::domain::DomainPolicy { version: account.modseq.0, is_suspended, sharing: None };
         let members = aliases.iter().map(|alias| (account.id, alias.clone())).collect();
         let info = query::AccountInfo {
+            login_names: aliases.iter().skip(1).cloned().collect(),
             unsettled_address: aliases.first().cloned(),
             account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
             is_suspended_by_domain: !is_suspended, forwarding: Default::default(), members, is_from_source: false, last_login: None, last_use: None,};

@@ -5,6 +5,7 @@ pub use std::net::IpAddr;
 pub use super::AccountPage;
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream, SecretChange};
+pub use crate::address::Address;
 pub use crate::command::Command;
 pub use crate::domain::DomainName;
 pub use crate::error::StoreError;
@@ -166,7 +167,7 @@ port! {
         ///
         /// # Errors
         /// If the node or the source is unavailable.
-        async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError>;
+        async fn source_login(&self, account: AccountId, client: IpAddr, login_name: Option<Address>) -> Result<SourceLogin, StoreError>;
     }
 }
 
@@ -174,9 +175,14 @@ port! {
 #[async_trait::async_trait]
 pub trait SourceLogins: Send + Sync {
     /// Returns what they say about the owner of an account, who uses self-service from this address. Below feature level 15, they
-    /// know nobody.
+    /// know nobody. `login_name` is the name that the owner has given with their password, unless it was their address.
     ///
     /// # Errors
     /// If the account's group or the source is unavailable.
-    async fn source_login(&self, account: AccountId, client: IpAddr) -> Result<SourceLogin, StoreError>;
+    async fn source_login(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        login_name: Option<Address>,
+    ) -> Result<SourceLogin, StoreError>;
 }
