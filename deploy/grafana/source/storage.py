@@ -20,9 +20,9 @@ def above_reserve(free: str) -> str:
 
 
 def mean_read_time() -> str:
-    """Returns the mean duration of each node's reads."""
-    time = rate("facteur_content_read_time_seconds_total{$where}", PROCESS)
-    return f"{time} / {rate('facteur_content_reads_total{$where}', PROCESS)}"
+    """Returns the mean duration of the reads that reach each node's disk."""
+    time = rate("facteur_content_disk_read_time_seconds_total{$where}", PROCESS)
+    return f"{time} / {rate('facteur_content_disk_reads_total{$where}', PROCESS)}"
 
 
 def share_from_pages() -> str:
@@ -242,7 +242,7 @@ READS = Row(
     (
         Panel(
             "Reads by kind",
-            "`body`: a piece of a message. `summary`: the headers and structure of one message. `page`: up to 64 "
+            "`body`: a piece of a message. `summary`: the headers and structure of one message. `page`: up to 256 "
             "summaries. Reads that the kernel's cache serves count too.",
             (Query(rate("facteur_content_reads_total{$where}", "kind"), "{{kind}}"),),
             Look.STACK,
@@ -250,17 +250,31 @@ READS = Row(
             width=12,
         ),
         Panel(
+            "Reads that reach the disk",
+            "Those that waited 0.1 ms or more, on each node. Compare them with the volume's IOPS.",
+            (Query(rate("facteur_content_disk_reads_total{$where}", PROCESS), PROCESS_LEGEND),),
+            unit=Unit.PER_SECOND,
+            width=12,
+        ),
+        Panel(
+            "Size of pages",
+            "The pages of summaries on each node, measured daily. Their replaced copies count as garbage.",
+            (Query(f"sum by ({PROCESS}) (facteur_summary_pages_bytes{{$where}})", PROCESS_LEGEND),),
+            unit=Unit.BYTES,
+            width=12,
+        ),
+        Panel(
             "Mean read time",
-            "Of all kinds, on each node. If it rises while the reads a second stay level, the volume may be at its "
-            "IOPS limit.",
+            "Of the reads that reach each node's disk. If it rises while their number stays level, the volume may be "
+            "at its IOPS limit.",
             (Query(mean_read_time(), PROCESS_LEGEND),),
             unit=Unit.SECONDS,
             width=12,
         ),
         Panel(
             "Summaries found in pages",
-            "The share of the summaries that were not in memory; each of the others costs a read. It drops after a "
-            "change of leader until users have opened their folders, and during `mail remove` or indexing.",
+            "The share of the summaries that were not in memory; each of the others costs a read. It drops while "
+            "pages are filled after an upgrade or a refill, during indexing, and if clients fetch whole headers.",
             (Query(share_from_pages(), PROCESS_LEGEND),),
             unit=Unit.SHARE,
             width=12,

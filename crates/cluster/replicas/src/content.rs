@@ -185,7 +185,7 @@ pub trait Content: Send + Sync + 'static {
     async fn adopt(&self, group: GroupId, blob: BlobId, from: GroupId) -> Result<(), StoreError>;
 
     /// Compares the stored blobs in the range of `named` with those that the group's rows reference. Deletes
-    /// unreferenced blobs not touched since `unused_since` and the pages that name any unreferenced one, and reports missing
+    /// unreferenced blobs not touched since `unused_since` and the entries of any unreferenced one in pages, and reports missing
     /// blobs. Blocks.
     ///
     /// # Errors

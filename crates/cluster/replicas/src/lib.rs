@@ -41,7 +41,7 @@ pub use rounds::GroupFailures;
 pub use slots::{Departures, RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
 pub use snapshot_scrub::SnapshotScrubOptions;
 pub use stored_content::{
-    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, ExtractId, Extracts, Followers, PAGE_MESSAGES,
-    PageHits, PageId, Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryReader,
+    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, ExtractId, Extracts, Followers, GroupPages, PAGE_FANOUT, PAGE_LEVELS, PAGE_MESSAGES,
+    PageHits, PageId, Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryForm, SummaryReader,
     body_blob_ids, decrypt_body,
 };

@@ -62,7 +62,7 @@ pub use inventory::{inventory, safeguards};
 pub(crate) use login::app_passwords_row;
 pub(crate) use login::last_use_row;
 pub use login::{app_passwords, last_login, last_use, login_rules};
-pub use messages::{messages, states, with_records};
+pub use messages::{messages, present_messages, states, with_records};
 pub(crate) use offload::messages_where;
 pub use offload::{
     accepts_packs, has_stale_expunged, local_blobs, local_blobs_of_changes, messages_with,

@@ -2,7 +2,7 @@
 
 use account_store::ContentReader;
 use bytes::Bytes;
-use mail_message::SummaryRef;
+use mail_message::{SummaryRef, is_listing_field};
 use mailstore::message::{MessageRecord, MessageState};
 use mailstore::{BlobId, ModSeq, StoreError, Uid};
 
@@ -118,6 +118,23 @@ impl<'a> Content<'a> {
         match found {
             Ok(found) => Ok(found),
             Err(end) => Ok(visit(&self.read(0, end.min(HEADER_BYTES_MAX))?)),
+        }
+    }
+
+    /// Calls `visit` with a header block that has at least the fields that clients list. A slim summary has those.
+    pub(crate) fn with_listing_fields<T>(&mut self, visit: impl Fn(&[u8]) -> T) -> Result<T, StoreError> {
+        match self.with_summary(|summary| summary.listing_fields().map(&visit))? {
+            Some(found) => Ok(found),
+            None => self.with_header(visit),
+        }
+    }
+
+    /// Calls `visit` with a header block that has at least the fields of this name.
+    pub(crate) fn with_field<T>(&mut self, name: &str, visit: impl Fn(&[u8]) -> T) -> Result<T, StoreError> {
+        if is_listing_field(name.as_bytes()) {
+            self.with_listing_fields(visit)
+        } else {
+            self.with_header(visit)
         }
     }
 

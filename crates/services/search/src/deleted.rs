@@ -162,7 +162,8 @@ pub(crate) fn senders_and_subjects(
 ) -> Result<Vec<(String, String)>, StoreError> {
     let senders_and_subjects = records.iter().map(|record| {
         let mut message = Content::new(record.blob, content);
-        match message.with_header(|header| (listed_field(header, "from"), listed_field(header, "subject"))) {
+        let listed = |header: &[u8]| (listed_field(header, "from"), listed_field(header, "subject"));
+        match message.with_listing_fields(listed) {
             Err(StoreError::ContentUnavailable) => Ok((String::new(), String::new())),
             senders_and_subjects => senders_and_subjects,
         }

@@ -6,7 +6,7 @@ mod prefilter;
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, JointWait, Listed, ScanKind, tables};
+use account_store::{GroupContent, JointWait, Listed, ScanKind, SummaryForm, tables};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -294,6 +294,7 @@ impl MailboxSearch<'_> {
         waits: &JointWait,
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let budget = self.budget.clone();
+        let form = SummaryForm::slim_if(matcher.accepts_slim());
         let kind = if matcher.reads_bodies() {
             ScanKind::Bodies
         } else {
@@ -315,7 +316,7 @@ impl MailboxSearch<'_> {
         let steps = self
             .service
             .store
-            .scan((self.group, self.account), kind, listed, step);
+            .scan_in_form((self.group, self.account), kind, form, listed, step);
         let mut scanned = ScanResult::default();
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);

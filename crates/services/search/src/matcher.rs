@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use fts::{Hint, IndexLookup, IndexQuery, QUERIES_MAX, WordTest};
+use mail_message::is_listing_field;
 use mail_message::search::fuzzy::{FuzzyMatch, FuzzyText, FuzzyWord, is_shown_field};
 use mail_message::search::{Casemap, Needle, PartSearch, header_block_contains, header_contains};
 use mailstore::flags::{FlagBits, Keyword};
@@ -208,6 +209,11 @@ impl Matcher {
         self.key.cost() >= BODY_COST
     }
 
+    /// Returns whether slim summaries have every header field that it names. A search of all text reads the header with the body.
+    pub(crate) fn accepts_slim(&self) -> bool {
+        self.key.accepts_slim()
+    }
+
     /// Returns whether the message matches.
     ///
     /// # Errors
@@ -296,6 +302,26 @@ impl Key {
         }
     }
 
+    fn accepts_slim(&self) -> bool {
+        match self {
+            Self::Header(name, _)
+            | Self::Fuzzy(TextScope::Header(name), _)
+            | Self::Visible(TextScope::Header(name), _) => is_listing_field(name.as_bytes()),
+            Self::And(keys) => keys.iter().all(Self::accepts_slim),
+            Self::Or(keys) => keys.0.accepts_slim() && keys.1.accepts_slim(),
+            Self::Not(key) => key.accepts_slim(),
+            Self::Constant(_)
+            | Self::Plain(_)
+            | Self::Flags(_)
+            | Self::Body(_)
+            | Self::Text(_)
+            | Self::Fuzzy(..)
+            | Self::Visible(..)
+            | Self::Sent(..)
+            | Self::Thread(_) => true,
+        }
+    }
+
     fn matches(&self, candidate: &mut Candidate<'_>, hint: Hint) -> Result<bool, SearchError> {
         let known = self.decide(&Facts {
             state: &candidate.state,
@@ -332,7 +358,7 @@ impl Key {
             }
             Self::Header(name, TextCondition { needle, .. }) => {
                 let content = &mut candidate.content;
-                content.with_header(|header| header_contains(header, name, needle))
+                content.with_field(name, |header| header_contains(header, name, needle))
             }
             // RFC 9051 §6.4.4: unlike TEXT, BODY matches no header fields, not even those of parts.
             Self::Body(TextCondition { needle, .. }) => body_contains(candidate, needle, |_, _| false),
@@ -443,7 +469,7 @@ fn scan_for_words(
     let content = &mut candidate.content;
     let mut found = match scope {
         TextScope::Header(name) => {
-            return content.with_header(|header| {
+            return content.with_field(name, |header| {
                 let mut found = FuzzyMatch::new(text);
                 found.fields(header, name);
                 found.relevancy()

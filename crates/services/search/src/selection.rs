@@ -220,7 +220,7 @@ fn verdict(
             Verdict::Mismatch
         }
     };
-    match Content::new(record.blob, content).with_header(judge) {
+    match Content::new(record.blob, content).with_listing_fields(judge) {
         Err(StoreError::ContentUnavailable) => Ok(Verdict::Unreadable),
         verdict => verdict,
     }

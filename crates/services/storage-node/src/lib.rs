@@ -30,6 +30,7 @@ mod maintenance_counters;
 mod membership;
 mod node;
 mod options;
+mod page_fill;
 mod queue_scan;
 mod reconciliation;
 mod recovery;

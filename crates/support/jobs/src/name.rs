@@ -98,6 +98,7 @@ job_names! {
     OffloadRepairs = "offload_repairs", LongSteps;
     OffloadRoom = "offload_room", LongSteps;
     OffloadRuns = "offload_runs", LongSteps;
+    PageFill = "page_fill", Steps;
     QueueScan = "queue_scan", Steps;
     RecoveryPoints = "recovery_points", Short;
     ReplicaChanges = "replica_changes", Short;

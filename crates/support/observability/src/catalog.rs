@@ -485,6 +485,21 @@ pub const METRICS: &[Metric] = &[
         "Time that those reads have taken.",
     )),
     counter(
+        "facteur_content_disk_reads",
+        &[],
+        "Reads of content that waited 0.1 ms or more for the disk, which leaves out those that the kernel's cache served.",
+    ),
+    in_seconds(counter(
+        "facteur_content_disk_read_time",
+        &[],
+        "Time that those reads have waited, without decrypting and decompressing.",
+    )),
+    in_bytes(gauge(
+        "facteur_summary_pages",
+        &[],
+        "Size of the pages of summaries, without their replaced copies. Each group's is measured daily and after a start.",
+    )),
+    counter(
         "facteur_summary_page_hits",
         &[],
         "Summaries that were found in a page, and so needed no read of their own.",

@@ -91,6 +91,7 @@ fn explanations(job: JobName) -> (Needs, Option<Check>) {
         | JobName::IndexSpace
         | JobName::Indexing
         | JobName::KeyRotation
+        | JobName::PageFill
         | JobName::QueueScan
         | JobName::RecoveryPoints
         | JobName::ReplicaSetup
