@@ -12,6 +12,10 @@ impl FeatureLevel {
     pub const NEWEST: Self = Self(16);
     /// The console's tickets of staff record their last action.
     pub const TICKET_RENEWAL: Self = Self(16);
+    /// A removal selects by exact senders and by the quota's Trash, and can leave out Drafts and Sent.
+    pub const EXACT_REMOVALS: Self = Self(16);
+    /// A forward records that its pending target has got a holder, which the doctor does not report.
+    pub const LAPSED_TARGETS: Self = Self(16);
     /// A roaming device displaces only its own logins from the history.
     pub const UNUSUAL_LOGINS: Self = Self(16);
     /// Accounts have members, and a team address can become such an account.

@@ -264,6 +264,7 @@ fn level_for_support(command: &SupportCommand) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn level_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
     match command {
+        _ if command.has_lapsed_target() => FeatureLevel::LAPSED_TARGETS,
         ForwardingCommand::ChangeForward { .. } => FeatureLevel::CONSOLE,
         _ if command.has_bindings() => FeatureLevel::BOUND_TARGETS,
         ForwardingCommand::Rebind(_)
