@@ -76,6 +76,10 @@ fn demo_examples_work_and_survive_restart() {
     );
     let mail = shell(&scratch, &demo.line("curl "));
     assert!(!mail.trim().is_empty(), "curl printed nothing");
+    let search = demo
+        .line("curl ")
+        .replace("INBOX;MAILINDEX=1", "Archive?BODY%20INV-20417");
+    assert_eq!(shell(&scratch, &search).trim(), "* SEARCH 1", "{search}");
     let link = demo.line("console: https://");
     assert_eq!(whoami(&scratch, &data, &link), "200");
     demo.stop();

@@ -140,6 +140,7 @@ fn settings_text(
          cache_bytes = \"64MiB\"\n\
          reserve_bytes = \"64MiB\"\n\
          reserve_percent = 0\n\
+         attachment_search = true\n\
          \n\
          [log]\n\
          level = \"warn\"\n"

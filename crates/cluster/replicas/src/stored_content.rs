@@ -5,6 +5,7 @@ mod batch;
 mod cache;
 mod copy;
 mod encryption;
+mod extracts;
 mod fanout;
 mod inline_blobs;
 mod pages;
@@ -49,6 +50,7 @@ use crate::pool::Pool;
 pub(crate) use repair::FetchFailure;
 
 pub use encryption::{body_blob_ids, decrypt_body};
+pub use extracts::{ExtractId, Extracts};
 pub use pages::{
     GroupPages, PAGE_FANOUT, PAGE_LEVELS, PAGE_MESSAGES, PageHits, PageId, SummaryForm, SummaryReader,
 };
@@ -311,6 +313,10 @@ impl Content for StoredContent {
 
     fn summaries(&self, group: GroupId, purpose: Purpose) -> SummaryReader {
         SummaryReader::new(self.clone(), group, purpose)
+    }
+
+    fn extracts(&self, group: GroupId) -> Extracts {
+        Extracts::new(self.clone(), group)
     }
 
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {
