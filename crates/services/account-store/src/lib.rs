@@ -22,6 +22,7 @@ mod leader_scan;
 mod losses;
 mod mail_log;
 mod moved;
+mod numbering;
 mod offloaded;
 mod options;
 mod pack_map;
