@@ -31,7 +31,7 @@ pub use joining::{JoinDecision, JoiningNode};
 pub use pool::{Pool, independently};
 pub use pool_waits::{PoolWaits, WaitCause};
 pub use replicas::{
-    Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, Losses, NodeAddress, PeerLink,
+    Contradiction, FixedLayout, ForcedLosses, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink,
     PeerLinks, Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas,
     ReplicasContext, Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership,
     is_announcement_of, overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
@@ -41,7 +41,7 @@ pub use rounds::GroupFailures;
 pub use slots::{Departures, RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};
 pub use snapshot_scrub::SnapshotScrubOptions;
 pub use stored_content::{
-    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, ExtractId, Extracts, Followers, GroupPages, PAGE_FANOUT, PAGE_LEVELS, PAGE_MESSAGES,
-    PageHits, PageId, Purpose, ReadCounts, ReadKind, StoredContent, StoredContentParts, SummaryForm, SummaryReader,
-    body_blob_ids, decrypt_body,
+    BackgroundJob, ContentPeer, ContentPlacement, ContentPush, ExtractId, Extracts, Followers, GroupPages,
+    PAGE_FANOUT, PAGE_LEVELS, PAGE_MESSAGES, PageHits, PageId, Purpose, ReadCounts, ReadKind, StoredContent,
+    StoredContentParts, SummaryForm, SummaryReader, body_blob_ids, decrypt_body,
 };

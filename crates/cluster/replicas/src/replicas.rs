@@ -69,7 +69,7 @@ pub use content_handler::StoredContentHandler;
 pub use content_placement::ReplicaPlacement;
 pub use errors::StartError;
 pub use fence::{Contradiction, overrule_rollback, recorded_contradiction};
-pub use force_single_voter::Losses;
+pub use force_single_voter::ForcedLosses;
 pub(crate) use inspection::{GroupLeader, Members, voters_of};
 pub use membership::{check_membership, persisted_topology};
 pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};

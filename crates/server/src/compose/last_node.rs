@@ -6,7 +6,7 @@ use data_dir::disk_identity;
 use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::Takeover;
-use replicas::{Environment, Losses, Placement};
+use replicas::{Environment, ForcedLosses, Placement};
 use settings::{Role, Settings};
 
 use super::ProcessContext;
@@ -57,7 +57,7 @@ pub fn start<'a>(
     placement: Placement,
     policy: GapPolicy,
     witnessed: &'a Witnessed,
-) -> LocalBoxFuture<'a, Result<(Storage, Losses, Takeover), Failure>> {
+) -> LocalBoxFuture<'a, Result<(Storage, ForcedLosses, Takeover), Failure>> {
     Box::pin(async move {
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));

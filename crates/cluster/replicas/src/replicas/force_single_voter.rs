@@ -12,7 +12,7 @@ use super::{Contradiction, Placement, Replicas, StartError, TOPOLOGY};
 
 /// What a node's replicas lack, after a recovery that skips it.
 #[derive(Debug, Default)]
-pub struct Losses {
+pub struct ForcedLosses {
     /// The entries that are missing between a group's snapshot and its log.
     pub gaps: BTreeMap<GroupId, LogGap>,
     /// The groups that are left out, because their snapshot is damaged.
@@ -43,9 +43,9 @@ impl Replicas {
         &self,
         policy: GapPolicy,
         takeover: Takeover,
-    ) -> Result<Losses, StartError> {
+    ) -> Result<ForcedLosses, StartError> {
         let placement = self.placement();
-        let mut losses = Losses::default();
+        let mut losses = ForcedLosses::default();
         for (group, replica) in placement.here() {
             let failed = |source| StartError::Replica { group, source };
             let mut recovered = self.recover(group, replica, policy).await;
@@ -73,7 +73,11 @@ impl Replicas {
     ///
     /// # Errors
     /// As [`start_all`](Self::start_all).
-    pub async fn start_readable(&self, policy: GapPolicy, losses: &mut Losses) -> Result<(), StartError> {
+    pub async fn start_readable(
+        &self,
+        policy: GapPolicy,
+        losses: &mut ForcedLosses,
+    ) -> Result<(), StartError> {
         while let Err(error) = self.start_all().await {
             self.leave_out(error, policy, losses)?;
         }
@@ -81,7 +85,12 @@ impl Replicas {
     }
 
     /// Takes a group out of the placement if the policy allows that for its error. Otherwise returns the error.
-    fn leave_out(&self, error: StartError, policy: GapPolicy, losses: &mut Losses) -> Result<(), StartError> {
+    fn leave_out(
+        &self,
+        error: StartError,
+        policy: GapPolicy,
+        losses: &mut ForcedLosses,
+    ) -> Result<(), StartError> {
         match error {
             StartError::Replica {
                 group,
