@@ -246,6 +246,9 @@ pub struct Account {
     /// Whether an identity source holds the password, or the targets of a team address.
     #[prost(bool, tag = "281")]
     pub from_source: bool,
+    /// The names under which that source knows the owner, if it does not find them by the address.
+    #[prost(string, repeated, tag = "330")]
+    pub login_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Whether it is a team address, whose targets are in `forward`.
     #[prost(bool, tag = "282")]
     pub team: bool,
@@ -1208,7 +1211,7 @@ pub struct AccountHistoryRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountScope {
-    #[prost(oneof = "account_scope::Scope", tags = "1, 2, 3")]
+    #[prost(oneof = "account_scope::Scope", tags = "1, 2, 3, 4")]
     pub scope: ::core::option::Option<account_scope::Scope>,
 }
 /// Nested message and enum types in `AccountScope`.
@@ -1221,7 +1224,19 @@ pub mod account_scope {
         Domain(super::DomainAccountsRequest),
         #[prost(message, tag = "3")]
         Site(super::Done),
+        #[prost(message, tag = "4")]
+        SitePage(super::SitePage),
     }
+}
+/// Some accounts of the whole site, in an order that does not change.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SitePage {
+    /// The ID of the last account of the previous page.
+    #[prost(string, optional, tag = "1")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: all.
+    #[prost(uint64, optional, tag = "2")]
+    pub limit: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MailRemoveRequest {
@@ -2260,10 +2275,13 @@ pub struct ExportedMessage {
     /// It was added to its mailbox by an import that preserved its UID.
     #[prost(bool, tag = "3")]
     pub imported: bool,
+    /// As in ListedMessage. Absent from a leader of version 0.5.0 or earlier.
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub email_id: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExportItem {
-    #[prost(oneof = "export_item::Item", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "export_item::Item", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub item: ::core::option::Option<export_item::Item>,
 }
 /// Nested message and enum types in `ExportItem`.
@@ -2271,7 +2289,7 @@ pub mod export_item {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Item {
         #[prost(message, tag = "1")]
-        Mailbox(super::ExportedMailbox),
+        Mailbox(super::Mailbox),
         #[prost(message, tag = "2")]
         Deleted(super::ExportedDeletions),
         #[prost(message, tag = "3")]
@@ -2285,25 +2303,35 @@ pub mod export_item {
         Annotation(super::ImportedAnnotation),
         #[prost(message, tag = "7")]
         Grant(super::ImportedGrant),
+        #[prost(message, tag = "8")]
+        Messages(super::ListedMessages),
     }
 }
+/// Messages of a mailbox that is not virtual, in ascending UID order. A large mailbox takes several of these.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ExportedMailbox {
-    #[prost(message, optional, tag = "1")]
-    pub mailbox: ::core::option::Option<Mailbox>,
-    /// Empty for a virtual mailbox.
+pub struct ListedMessages {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
     #[prost(message, repeated, tag = "2")]
-    pub uids: ::prost::alloc::vec::Vec<UidRange>,
+    pub messages: ::prost::alloc::vec::Vec<ListedMessage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedMessage {
+    #[prost(uint32, tag = "1")]
+    pub uid: u32,
+    /// The 12 bytes of its EMAILID (RFC 8474), which a copy, a move and a deletion keep.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub email_id: ::prost::bytes::Bytes,
 }
 /// Deleted messages from one mailbox. ExportMessages reads them from mailbox 4294967295, and their `saved` is the time
-/// of the deletion.
+/// of the deletion. Many messages take several of these.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExportedDeletions {
     /// Absent: no longer known.
     #[prost(string, optional, tag = "1")]
     pub mailbox: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "2")]
-    pub uids: ::prost::alloc::vec::Vec<UidRange>,
+    pub messages: ::prost::alloc::vec::Vec<ListedMessage>,
 }
 /// A message that the account has yet to pass on. Times are in milliseconds since the epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2316,14 +2344,21 @@ pub struct ExportedQueueEntry {
     /// The pending recipients, or the mailbox of another account into which a script has filed it.
     #[prost(string, repeated, tag = "3")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "4")]
-    pub created: u64,
+    /// When it was queued. Absent for a message that a script has filed, for which that is not recorded.
+    #[prost(uint64, optional, tag = "4")]
+    pub created: ::core::option::Option<u64>,
     /// The time for which its sender has scheduled it.
     #[prost(uint64, optional, tag = "5")]
     pub scheduled: ::core::option::Option<u64>,
     /// In bytes.
     #[prost(uint32, tag = "6")]
     pub size: u32,
+    /// For a filed message: its INTERNALDATE.
+    #[prost(uint64, optional, tag = "7")]
+    pub received: ::core::option::Option<u64>,
+    /// For a filed message: the EMAILID under which this account has it too, or stores it if the other one refuses it.
+    #[prost(bytes = "bytes", optional, tag = "8")]
+    pub email_id: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExportQueuedRequest {

@@ -2135,6 +2135,9 @@ pub struct TakeOverRequest {
     /// Whether to go on although no majority of some group's standbys survives, or their bodies cannot be gathered.
     #[prost(bool, tag = "4")]
     pub accept_risk: bool,
+    /// Whether mailboxes keep their UIDVALIDITY. From feature level 16 on.
+    #[prost(bool, tag = "5")]
+    pub keep_caches: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOverResponse {}
@@ -2334,6 +2337,9 @@ pub struct EmailSelection {
     /// The states need only show that something has changed.
     #[prost(bool, tag = "7")]
     pub is_for_push: bool,
+    /// The summaries need only have the header fields that clients list.
+    #[prost(bool, tag = "8")]
+    pub accepts_slim: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmailSnapshot {
@@ -3183,6 +3189,9 @@ pub struct SourceLoginRequest {
     /// The browser's IP address.
     #[prost(string, tag = "2")]
     pub client: ::prost::alloc::string::String,
+    /// The name that the user has given with their password, unless it was their address. From feature level 16 on.
+    #[prost(string, optional, tag = "3")]
+    pub login_name: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What an identity source says about the owner of an account.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -786,7 +786,7 @@ pub struct Forward {
 pub struct Target {
     #[prost(string, tag = "1")]
     pub address: ::prost::alloc::string::String,
-    #[prost(oneof = "target::Binding", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "target::Binding", tags = "2, 3, 4, 5, 6, 7")]
     pub binding: ::core::option::Option<target::Binding>,
 }
 /// Nested message and enum types in `Target`.
@@ -803,6 +803,9 @@ pub mod target {
         Orphaned(super::Unit),
         #[prost(message, tag = "6")]
         Account(super::TargetAccount),
+        /// From feature level 16 on.
+        #[prost(message, tag = "7")]
+        Lapsed(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2363,6 +2366,9 @@ pub struct MessageParts {
     pub ticket: bool,
     #[prost(bool, tag = "200")]
     pub uidl: bool,
+    /// The summary need only have the header fields that clients list.
+    #[prost(bool, tag = "3")]
+    pub accepts_slim: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MessageAnswer {
@@ -2426,6 +2432,9 @@ pub struct AccountInfo {
     /// The user of an identity source to whom the account is tied. From feature level 8 on.
     #[prost(string, optional, tag = "222")]
     pub source_key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The owner's names in that source. From feature level 16 on.
+    #[prost(string, repeated, tag = "330")]
+    pub login_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "260")]
     pub domain_policy: ::core::option::Option<DomainPolicy>,
     #[prost(bool, tag = "261")]
@@ -3443,7 +3452,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301, 320"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 302, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301, 320, 330, 331"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3619,6 +3628,11 @@ pub mod command {
         /// From feature level 16 on.
         #[prost(message, tag = "320")]
         AccountMembers(super::MembersCommand),
+        #[prost(message, tag = "330")]
+        AccountKeepCaches(super::Unit),
+        /// The most messages that the entry changes.
+        #[prost(uint32, tag = "331")]
+        AccountRaiseModseqs(u32),
     }
 }
 /// Sets the limits that are not kept.

@@ -481,6 +481,16 @@ pub struct MailSelection {
     /// Also the mailboxes below `mailbox`. Only for one account.
     #[prost(bool, tag = "9")]
     pub includes_subfolders: bool,
+    /// The following conditions need feature level 16.
+    /// Only messages from one of these senders, each exactly the `address` of a `RemovalSender`. Empty for any sender.
+    #[prost(string, repeated, tag = "10")]
+    pub exact_senders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Leaves out the mailboxes with the special use `\Drafts` or `\Sent`, and those below them.
+    #[prost(bool, tag = "11")]
+    pub skips_drafts_and_sent: bool,
+    /// Only the mailboxes that the quota counts as Trash.
+    #[prost(bool, tag = "12")]
+    pub is_in_trash: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovalRequest {
@@ -527,6 +537,30 @@ pub struct RemovalStep {
     /// In a count: what matches. With a condition on a header, that covers the first 100 messages.
     #[prost(message, repeated, tag = "10")]
     pub matches: ::prost::alloc::vec::Vec<RemovalMatch>,
+    /// In a count with a condition on a header: all matches of the first 500 senders, ordered by address. Only for site administrators.
+    #[prost(message, repeated, tag = "11")]
+    pub senders: ::prost::alloc::vec::Vec<RemovalSender>,
+    /// In a count: the size of the messages.
+    #[prost(uint64, tag = "12")]
+    pub size_bytes: u64,
+    /// In a count: the end of the selected period, which is the time of the count unless the selection has one.
+    #[prost(uint64, optional, tag = "13")]
+    pub before: ::core::option::Option<u64>,
+}
+/// The matching messages of one sender.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovalSender {
+    /// The addresses in `From:`, in lower case, or its text if it has none. Empty if the field is missing.
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub messages: u64,
+    /// Those that were deleted already.
+    #[prost(uint64, tag = "3")]
+    pub withheld: u64,
+    /// Up to five of their subjects, which differ in more than their digits.
+    #[prost(string, repeated, tag = "4")]
+    pub subjects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Some matching messages that look alike.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -109,6 +109,9 @@ pub struct Sites {
     /// The salvage_since of an earlier takeover that was unfinished at the last one.
     #[prost(uint64, optional, tag = "14")]
     pub earlier_salvage_since: ::core::option::Option<u64>,
+    /// The last takeover keeps the UIDVALIDITY of mailboxes. From feature level 16 on.
+    #[prost(bool, tag = "15")]
+    pub keeps_caches: bool,
 }
 /// Domains whose settings are in a lost group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
