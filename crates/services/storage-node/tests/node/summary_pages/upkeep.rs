@@ -137,6 +137,8 @@ async fn pages_stay_while_their_account_is_used() {
     let world = world_with(1, numbered(64)).await;
     let page = FirstPage::of(&world).await;
     fill(&world).await;
+    // It tells since when uses have been recorded.
+    until("a topology", async || world.topology()).await;
     for (days, entries) in [(89, 64), (89, 64), (93, 0)] {
         in_inbox(&world).await.ok("LOGOUT").await;
         world.skip(days * DAY);
