@@ -24,6 +24,8 @@ const LOW_LOAD: f64 = 0.5;
 const CAPACITY_STEP: Duration = Duration::from_secs(8);
 const SESSIONS: usize = 10;
 const SESSION_PAUSE: Duration = Duration::from_secs(2);
+/// The time in which the sessions log in, before the crowd arrives.
+const HEAD_START: Duration = Duration::from_secs(6);
 const SESSION_COMMANDS: [&str; 5] = [
     "NOOP",
     "FETCH 1 BODY.PEEK[]",
@@ -162,9 +164,9 @@ fn measure_one(
     };
     for &transport in &options.transport {
         let crowd = Crowd::new(access, transport);
+        let clients = stage.runtime.block_on(crowd.saturating_clients(CAPACITY_STEP))?;
         let cpu_before = usage::cpu_time(pid);
-        let (measured, time) = timed(|| stage.runtime.block_on(crowd.capacity(CAPACITY_STEP)));
-        let (capacity, clients) = measured?;
+        let (capacity, time) = timed(|| stage.capacity(&crowd, clients));
         let millicores = (usage::cpu_time(pid) - cpu_before).div_duration_f64(time) * 1e3;
         let name = format!(
             "{transport:?}: capacity, with {clients} clients and {millicores:.0} of {} millicores",
@@ -193,22 +195,54 @@ struct Stage<'a> {
     report: Report<'a>,
 }
 
+/// The times and outcomes of each kind of the other users' work.
+type Others = [(&'static str, Vec<(Duration, Result<(), String>)>); 3];
+
 impl Stage<'_> {
+    /// Returns the checks per second of so many clients without pauses. The other users work as they do during an overload, because
+    /// they take a large part of a small quota.
+    fn capacity(&self, crowd: &Crowd, clients: usize) -> f64 {
+        let start = Instant::now() + HEAD_START;
+        let end = start + CAPACITY_STEP * 3;
+        let (capacity, _) = self.beside_others(end, || {
+            checks::pass_until(start);
+            self.runtime
+                .block_on(crowd.rate(clients, start + CAPACITY_STEP, end))
+        });
+        capacity
+    }
+
+    /// Runs `work` beside sessions, deliveries and health checks, which go on until `end`.
+    fn beside_others<T>(&self, end: Instant, work: impl FnOnce() -> T) -> (T, Others) {
+        let access = self.front.access();
+        let health = watch::address(self.front);
+        let now = Instant::now();
+        std::thread::scope(|scope| {
+            let sessions =
+                scope.spawn(|| checks::open_loop(&[now; SESSIONS], |number, _| session(access, number, end)));
+            let others = [
+                ("established sessions", sessions),
+                ("deliveries", scope.spawn(|| deliveries(access, now, end))),
+                ("health checks", scope.spawn(|| probes(health, now, end))),
+            ];
+            let result = work();
+            (
+                result,
+                others.map(|(name, thread)| (name, thread.join().expect("no panic"))),
+            )
+        })
+    }
+
     /// Offers `load` times the capacity and then a low load, beside sessions, deliveries and health checks.
     fn overload(&self, crowd: &Crowd, capacity: f64, load: f64) {
         let Self {
-            front,
             program,
             unthrottled,
             phase,
             report,
             ..
         } = *self;
-        let access = front.access();
-        let health = watch::address(front);
-        let now = Instant::now();
-        // The sessions log in before the overload.
-        let start = now + SESSION_PAUSE * 3;
+        let start = Instant::now() + HEAD_START;
         let phases = Phases {
             start,
             fall: start + phase,
@@ -218,26 +252,20 @@ impl Stage<'_> {
         let mut times = checks::arrivals(capacity * load, start, fall);
         times.extend(checks::arrivals(capacity * LOW_LOAD, fall, end));
         std::thread::scope(|scope| {
-            let sessions =
-                scope.spawn(|| checks::open_loop(&[now; SESSIONS], |number, _| session(access, number, end)));
-            let deliveries = scope.spawn(|| deliveries(access, now, end));
-            let probes = scope.spawn(|| probes(health, now, end));
             let doctor = scope.spawn(|| {
                 checks::pass_until(start + phase * 3 / 4);
                 checks::doctor(program, unthrottled)
             });
-            let visits = log::timed("overload, then low load", || {
-                self.runtime.block_on(crowd.arrive(&times, end + results::NORMAL))
+            let (visits, others) = self.beside_others(end, || {
+                log::timed("overload, then low load", || {
+                    self.runtime.block_on(crowd.arrive(&times, end + results::NORMAL))
+                })
             });
             results::generator(&visits, report);
             results::service(&visits, capacity, phases, report);
             results::refusals(&visits, report);
-            for (name, thread) in [
-                ("established sessions", sessions),
-                ("deliveries", deliveries),
-                ("health checks", probes),
-            ] {
-                results::others(name, &thread.join().expect("no panic"), report);
+            for (name, outcomes) in others {
+                results::others(name, &outcomes, report);
             }
             report.text(&doctor.join().expect("the doctor"));
         });

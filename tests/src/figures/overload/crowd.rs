@@ -74,8 +74,8 @@ impl Crowd {
         }
     }
 
-    /// Returns the checks per second at which more clients without pauses gain nothing, and the number that reach it.
-    pub(super) async fn capacity(&self, step: Duration) -> Result<(f64, usize), String> {
+    /// Returns the number of clients without pauses beyond which more gain nothing.
+    pub(super) async fn saturating_clients(&self, step: Duration) -> Result<usize, String> {
         let served = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         let mut best = (0.0, 0);
@@ -101,10 +101,23 @@ impl Crowd {
                 best = (rate, clients);
             }
             if flat_steps == FLAT_STEPS {
-                return Ok(best);
+                return Ok(best.1);
             }
         }
         Err("more clients kept gaining; lower --millicores".to_owned())
+    }
+
+    /// Starts so many clients without pauses, and returns their checks per second between two times.
+    pub(super) async fn rate(&self, clients: usize, from: Instant, to: Instant) -> f64 {
+        let served = Arc::new(AtomicUsize::new(0));
+        let mut running = JoinSet::new();
+        for number in 0..clients {
+            running.spawn(self.clone().check_without_pause(number, Arc::clone(&served)));
+        }
+        sleep_until(from.into()).await;
+        served.store(0, Ordering::Relaxed);
+        sleep_until(to.into()).await;
+        served.load(Ordering::Relaxed) as f64 / (to - from).as_secs_f64()
     }
 
     /// Starts a client at each of these times, however many are still waiting. All give up at `end`.
