@@ -150,8 +150,9 @@ impl HistoryItem {
     }
 
     /// Returns the first two numbers of the client's address, which stand for its provider.
-    fn network(&self) -> impl Iterator<Item = &str> {
-        self.client().unwrap_or_default().split(['.', ':']).take(2)
+    fn network(&self) -> [Option<&str>; 2] {
+        let mut numbers = self.client().unwrap_or_default().split(['.', ':']);
+        [numbers.next(), numbers.next()]
     }
 
     /// Names the first of these UIDs.
@@ -266,14 +267,7 @@ impl Tallies {
         };
         let (oldest, _) = of_kind(kind).nth(capacity)?;
         if eviction == TallyEviction::Common && kind == HistoryKind::Login {
-            // Programs without a name differ only by their networks.
-            let commonness = |item: &HistoryItem| {
-                let of_device = || of_kind(kind).filter(|(_, other)| other.device() == item.device());
-                let in_network = of_device().filter(|(_, other)| other.network().eq(item.network()));
-                (of_device().count(), in_network.count())
-            };
-            let commonest = of_kind(kind).max_by_key(|(position, item)| (commonness(item), *position));
-            return commonest.map(|(position, _)| position);
+            return commonest(of_kind(kind));
         }
         if eviction == TallyEviction::Oldest || kind != HistoryKind::LoginFailed {
             return Some(oldest);
@@ -286,6 +280,25 @@ impl Tallies {
             .min_by_key(|(_, item)| (is_familiar(item), item.count, item.until))
             .map(|(position, _)| position)
     }
+}
+
+/// Returns the position of the oldest login of the device that has the most. Programs without a name differ only by their networks, so
+/// it is one from that device's commonest network.
+///
+/// This runs for each login from a new address, so it sorts them instead of comparing each with all others.
+fn commonest<'a>(logins: impl Iterator<Item = (usize, &'a HistoryItem)>) -> Option<usize> {
+    let mut logins: Vec<_> = logins
+        .map(|(position, item)| (item.device(), item.network(), position))
+        .collect();
+    logins.sort_unstable();
+    let mut commonest = None;
+    for of_device in logins.chunk_by(|(one, ..), (other, ..)| one == other) {
+        for in_network in of_device.chunk_by(|(_, one, _), (_, other, _)| one == other) {
+            let oldest = in_network.last().map(|(.., position)| *position);
+            commonest = commonest.max(Some((of_device.len(), in_network.len(), oldest)));
+        }
+    }
+    commonest.and_then(|(.., position)| position)
 }
 
 #[cfg(test)]
