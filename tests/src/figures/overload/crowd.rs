@@ -24,6 +24,9 @@ use crate::figures::checks::{self, ACCOUNTS};
 /// The failure of a client for which this process has no file or port left.
 pub(super) const NO_SOCKET: &str = "the generator has no socket";
 
+/// Each account has the same few, so that a login costs the same in an overload as when the capacity is measured. One from a new address
+/// costs more, because it changes the account's history.
+const ADDRESSES: usize = ACCOUNTS * 10;
 const ATTEMPTS: u8 = 3;
 /// The range of a client's pause before it retries, in seconds.
 const RETRY_PAUSE: std::ops::Range<f64> = 1.0..3.0;
@@ -180,12 +183,12 @@ impl Crowd {
         checked.unwrap_or_else(|_| Err(TIMED_OUT.to_owned()))
     }
 
-    /// On loopback, the clients come from 254 addresses, each of which has its own ports.
+    /// On loopback, the clients come from [`ADDRESSES`] addresses, each of which has its own ports.
     fn socket(&self, number: usize) -> io::Result<TcpSocket> {
         let socket = TcpSocket::new_v4()?;
         socket.set_nodelay(true)?;
         if self.address.ip().is_loopback() {
-            let host = u8::try_from(number % 254 + 1).expect("at most 254");
+            let host = u8::try_from(number % ADDRESSES + 1).expect("fewer than 255");
             socket.bind((Ipv4Addr::new(127, 0, 1, host), 0).into())?;
         }
         Ok(socket)
