@@ -452,7 +452,7 @@ impl Exchange<'_> {
 
     /// Updates the metrics and writes the authentication log, for fail2ban and similar tools.
     fn record(&self, outcome: LoginOutcome, limit: Option<Limit>) {
-        if outcome == LoginOutcome::Unavailable {
+        if outcome::may_be_overload(outcome, limit) {
             self.connections.load.count_refused_login();
         } else if outcome != LoginOutcome::Aborted {
             self.connections.load.count_decided_login();

@@ -130,3 +130,30 @@ pub(crate) fn limit(failure: LoginFailure) -> Option<Limit> {
         LoginLimit::Sessions | LoginLimit::Unspecified => None,
     }
 }
+
+/// Returns whether a login may have been refused for overload. An account at its session limit must not slow down the listener for
+/// everybody.
+pub(crate) fn may_be_overload(outcome: LoginOutcome, limit: Option<Limit>) -> bool {
+    let is_of_account = matches!(
+        limit,
+        Some(Limit::SessionsPerUser | Limit::SessionsPerUserAndAddress)
+    );
+    outcome == LoginOutcome::Unavailable && !is_of_account
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn session_limit_of_an_account_is_no_overload() {
+        let counts = |failure: LoginFailure| may_be_overload(failure.into(), limit(failure));
+        for reached in [LoginLimit::SessionsPerUser, LoginLimit::SessionsPerUserAndAddress] {
+            assert!(!counts(LoginFailure::TooManySessions(reached)));
+        }
+        assert!(!counts(LoginFailure::Credentials));
+        assert!(counts(LoginFailure::TooManySessions(LoginLimit::Sessions)));
+        assert!(counts(LoginFailure::Unavailable));
+        assert!(may_be_overload(LoginOutcome::Unavailable, Some(Limit::Memory)));
+    }
+}
