@@ -187,6 +187,17 @@ fn indexed_text_matches_declared_version() {
 }
 
 #[test]
+fn index_version_changes_only_with_attachment_search() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let version = |has_attachments: bool| {
+        let indexes = TextIndexes::new(directory.path().to_owned());
+        indexes.with_attachments(has_attachments).version
+    };
+    assert_eq!(version(false), text_version());
+    assert_ne!(version(true), text_version());
+}
+
+#[test]
 fn compaction_drops_departed_accounts_and_deleted_messages() {
     let (directory, messages) = (tempfile::tempdir().expect("a directory"), corpus());
     let indexes = TextIndexes::new(directory.path().to_owned());
