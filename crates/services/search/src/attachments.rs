@@ -37,6 +37,8 @@ pub(crate) const EXTRACT_VERSION: u16 = 1;
 const EXTRACT_BYTES_MAX: usize = 200 * 1024;
 /// No further document of a message is started once its documents have taken this much CPU time.
 const MESSAGE_CPU_MAX: Duration = Duration::from_secs(10);
+/// After a message whose documents have taken this much CPU time, an account leaves a busy extractor to the others for as long.
+const SLOW_MESSAGE_CPU: Duration = Duration::from_secs(1);
 /// Number of unreadable documents that are remembered.
 const UNREADABLE_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("invariant: not zero");
 
@@ -193,6 +195,8 @@ impl Attachments {
             text.push('\n');
             cpu_time += used;
         }
+        // The permit is back, so only other accounts can have them all.
+        let has_delayed_others = cpu_time >= SLOW_MESSAGE_CPU && self.running.available_permits() == 0;
         if let Some(budget) = budget {
             budget.deduct(cpu_time);
         }
@@ -202,6 +206,10 @@ impl Attachments {
         let write = move |_: &GroupContent| extracts.write(blob, EXTRACT_VERSION, copy.clone());
         if let Err(error) = self.store.search_content((group, account), write).await {
             tracing::debug!(%account, %blob, %error, "failed to store the text of attachments; the next search extracts it again");
+        }
+        // Otherwise accounts alternate, and each ordinary document of another account waits for a slow one of this account.
+        if has_delayed_others {
+            tokio::time::sleep(cpu_time).await;
         }
         Ok(text)
     }

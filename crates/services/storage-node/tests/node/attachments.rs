@@ -193,6 +193,26 @@ async fn slow_documents_of_one_account_do_not_delay_another() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn single_extractor_delays_another_account_by_only_one_slow_message() {
+    let site = Site::new(|options| {
+        options.node.search_budget = DAY;
+        options.node.attachments.as_mut().expect("enabled").concurrency = 1;
+    })
+    .await;
+    for number in 1..=4 {
+        site.append(DEMO, &[&format!("endless {number}")]).await;
+        site.append(OTHER, &[&format!("apple {number}")]).await;
+    }
+    let bystander = async {
+        sleep(SLOW / 5).await;
+        let began = tokio::time::Instant::now();
+        assert_eq!(site.search(OTHER, "BODY apple").await, "1 2 3 4");
+        assert!(began.elapsed() < SLOW + SLOW / 2, "{:?}", began.elapsed());
+    };
+    tokio::join!(Box::pin(site.search(DEMO, "BODY apple")), Box::pin(bystander));
+}
+
+#[tokio::test(start_paused = true)]
 async fn broken_extractor_fails_searches_and_its_check_until_it_works_again() {
     let site = Site::new(|_| {}).await;
     site.append(DEMO, &["apple"]).await;
