@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use lopdf::content::{Content, Operation};
-use lopdf::{Dictionary, Document, Object, Stream};
+use lopdf::{Dictionary, Document, Object, Stream, decode_text_string};
 
 use crate::Error;
 use crate::text::Text;
@@ -48,9 +48,21 @@ pub(crate) fn read(file: &[u8], text: &mut Text) -> Result<(), Error> {
                 reader.last_glyph_end = None;
                 reader.run_form(appearance, resources, State::default(), 0);
             }
+            // Programs that fill forms often leave the appearance to the viewer (§12.7.2, `NeedAppearances`).
+            if let Some(value) = field_value(&document, annotation) {
+                reader.text.end_word();
+                reader.text.push(&value);
+            }
         }
     }
     Ok(())
+}
+
+/// Returns the text in the field that an annotation shows. A field with several annotations is their parent (§12.7.3.1).
+fn field_value(document: &Document, annotation: &Dictionary) -> Option<String> {
+    let own = lookup(document, annotation, &[b"V"]);
+    let value = own.or_else(|| lookup(document, annotation, &[b"Parent", b"V"]))?;
+    decode_text_string(value).ok()
 }
 
 /// Follows keys through nested dictionaries.

@@ -55,6 +55,22 @@ fn pdf_text_is_found_in_forms_and_composite_fonts() {
 }
 
 #[test]
+fn pdf_fields_are_read_without_an_appearance() {
+    let objects: [Vec<u8>; 3] = [
+        "<< /Subtype /Widget /FT /Tx /V (Dupont) >>".into(),
+        "<< /Subtype /Widget /Parent 7 0 R >>".into(),
+        "<< /FT /Tx /V <FEFF0416> >>".into(),
+    ];
+    let mut document = lopdf::Document::load_mem(&pdf_page("", "", &objects)).expect("a valid document");
+    let widgets = vec![lopdf::Object::Reference((5, 0)), lopdf::Object::Reference((6, 0))];
+    let page = document.get_dictionary_mut((3, 0)).expect("the page");
+    page.set("Annots", lopdf::Object::Array(widgets));
+    let mut file: Vec<u8> = Vec::new();
+    document.save_to(&mut file).expect("written");
+    assert_eq!(text_of(&file), "Dupont Ж");
+}
+
+#[test]
 fn office_documents_yield_their_text_without_markup() {
     let check = |parts: &[(&str, &str)], expected| assert_eq!(text_of(&zip(parts)), expected);
     let body = "<w:p><w:r><w:t>Fac</w:t></w:r><w:instrText>PAGE</w:instrText><w:r><w:t>tur&#233;</w:t><w:tab/>\
