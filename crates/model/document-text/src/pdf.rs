@@ -34,6 +34,7 @@ pub(crate) fn read(file: &[u8], text: &mut Text) -> Result<(), Error> {
         text,
         fonts: BTreeMap::new(),
         last_glyph_end: None,
+        is_gap_unknown: false,
     };
     for id in document.page_iter() {
         if reader.text.is_full() {
@@ -89,6 +90,8 @@ struct Reader<'a> {
     fonts: BTreeMap<*const Dictionary, Rc<Font<'a>>>,
     /// Where on the page a glyph would continue the current word.
     last_glyph_end: Option<(f32, f32)>,
+    /// Whether `last_glyph_end` tells only the line.
+    is_gap_unknown: bool,
 }
 
 /// The part of the graphics state that places text (§9.3).
@@ -220,7 +223,7 @@ impl<'a> Reader<'a> {
         state.glyph = line;
         // Without widths, the end of the last glyph was a guess.
         if !state.font.as_ref().is_none_or(|font| font.has_widths()) {
-            self.last_glyph_end = None;
+            self.is_gap_unknown = true;
         }
     }
 
@@ -248,9 +251,10 @@ impl<'a> Reader<'a> {
             // A superscript is raised by less.
             Some((_, y)) if y.abs() > 0.5 => self.text.end_line(),
             // Kerning and accents step back.
-            Some((x, _)) if (-WORD_GAP_MIN..1.0).contains(&x) => {}
+            Some((x, _)) if !self.is_gap_unknown && (-WORD_GAP_MIN..1.0).contains(&x) => {}
             _ => self.text.end_word(),
         }
+        self.is_gap_unknown = false;
         self.text.push(&font.text(code));
         let spacing = state.character_spacing;
         let gap = if spacing / size > LETTER_SPACING_MAX {

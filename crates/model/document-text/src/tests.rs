@@ -21,7 +21,6 @@ fn pdf_words_end_at_gaps_and_line_ends() {
             "one two three four",
         ),
         ("1 Tc (wide) Tj 0 Tc ( i) Tj 3 Tc (sa) Tj", "wide is a"),
-        ("12 TL (in-) Tj (voice) ' ( A-) Tj (b) '", "invoice A- b"),
         // The widths of Helvetica are not in the file.
         ("/F 10 Tf (lit) Tj 14 0 Td (up) Tj", "lit up"),
     ] {
@@ -31,6 +30,28 @@ fn pdf_words_end_at_gaps_and_line_ends() {
             &[font.clone().into_bytes()],
         );
         assert_eq!(text_of(&document), expected, "{operators}");
+    }
+}
+
+#[test]
+fn pdf_words_that_wrap_at_a_hyphen_are_found_whole() {
+    let font = "<< /Type /Font /Subtype /TrueType /FirstChar 97 /Widths [500] >>";
+    for (lines, expected) in [
+        ("(INV-2026-) Tj (004711) '", "INV-2026-004711"),
+        ("(Jean-) Tj (Pierre) '", "Jean-Pierre"),
+        ("(an in-) Tj (voice is due) '", "an invoice is due in-voice"),
+        (
+            "(up-) Tj (to-) ' (date e-) ' (mail) '",
+            "uptodate email up-to-date e-mail",
+        ),
+        ("(one -) Tj (two) '", "one - two"),
+    ] {
+        // Only the second font has widths.
+        for name in ["F", "G"] {
+            let content = format!("BT /{name} 10 Tf 12 TL {lines} ET");
+            let document = pdf_page(&content, "", &[font.into()]);
+            assert_eq!(text_of(&document), expected, "{content}");
+        }
     }
 }
 
