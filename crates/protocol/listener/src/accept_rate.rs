@@ -40,7 +40,7 @@ pub(crate) enum Arrival {
     RefusedAtOnce,
     /// The storage has decided a login, either way.
     LoginDecided,
-    /// A login has got a temporary error.
+    /// A login was refused for overload.
     LoginRefused,
 }
 

@@ -77,7 +77,7 @@ impl Load {
         self.accept_rate.count(Arrival::LoginDecided);
     }
 
-    /// Counts a login that has got a temporary error.
+    /// Counts a login that was refused for overload.
     pub fn count_refused_login(&self) {
         self.accept_rate.count(Arrival::LoginRefused);
     }

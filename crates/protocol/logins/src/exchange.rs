@@ -336,6 +336,7 @@ impl Exchange<'_> {
         };
         self.named = named;
         if let Some(limit) = self.connections.load.reached() {
+            self.connections.load.count_refused_login();
             self.record(LoginOutcome::Unavailable, Some(limit));
             return Err(StoreError::Overloaded);
         }
@@ -355,7 +356,7 @@ impl Exchange<'_> {
             self.record(LoginOutcome::Aborted, None);
             return Ok(Err(LoginFailure::Cancelled));
         };
-        begun.map(Ok).inspect_err(|_| self.record_unavailable())
+        begun.map(Ok).inspect_err(|error| self.record_unavailable(error))
     }
 
     async fn forward(
@@ -375,7 +376,7 @@ impl Exchange<'_> {
             guess,
         ));
         let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
-        let outcome = outcome.inspect_err(|_| self.record_unavailable())?;
+        let outcome = outcome.inspect_err(|error| self.record_unavailable(error))?;
         self.subscription = relayed.take_subscription();
         Ok(match outcome {
             SaslOutcome::Challenge(challenge) => {
@@ -446,15 +447,16 @@ impl Exchange<'_> {
     }
 
     /// Records a login that could not be decided.
-    pub(crate) fn record_unavailable(&self) {
+    pub(crate) fn record_unavailable(&self, error: &StoreError) {
+        if outcome::is_overload(error) {
+            self.connections.load.count_refused_login();
+        }
         self.record(LoginOutcome::Unavailable, None);
     }
 
     /// Updates the metrics and writes the authentication log, for fail2ban and similar tools.
     fn record(&self, outcome: LoginOutcome, limit: Option<Limit>) {
-        if outcome::may_be_overload(outcome, limit) {
-            self.connections.load.count_refused_login();
-        } else if outcome != LoginOutcome::Aborted {
+        if !matches!(outcome, LoginOutcome::Aborted | LoginOutcome::Unavailable) {
             self.connections.load.count_decided_login();
         }
         let metrics = &self.logins.metrics;

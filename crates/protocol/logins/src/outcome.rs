@@ -1,6 +1,7 @@
 //! Login outcomes: labels for metrics and logs, and human-readable messages.
 
 use listener::Limit;
+use mailstore::StoreError;
 use mailstore::login::LoginRule;
 use mailstore::ports::{AccessTokenFault, LoginFailure, LoginLimit};
 
@@ -131,29 +132,21 @@ pub(crate) fn limit(failure: LoginFailure) -> Option<Limit> {
     }
 }
 
-/// Returns whether a login may have been refused for overload. An account at its session limit must not slow down the listener for
-/// everybody.
-pub(crate) fn may_be_overload(outcome: LoginOutcome, limit: Option<Limit>) -> bool {
-    let is_of_account = matches!(
-        limit,
-        Some(Limit::SessionsPerUser | Limit::SessionsPerUserAndAddress)
-    );
-    outcome == LoginOutcome::Unavailable && !is_of_account
+/// Returns whether accepting fewer connections can prevent this error. An outage fails the same share of logins at any rate, so it must
+/// not slow down the listener for the other users.
+pub(crate) fn is_overload(error: &StoreError) -> bool {
+    matches!(error, StoreError::Overloaded)
 }
 
 #[cfg(test)]
 mod tests {
+    use mailstore::error::Outage;
+
     use super::*;
 
     #[test]
-    fn session_limit_of_an_account_is_no_overload() {
-        let counts = |failure: LoginFailure| may_be_overload(failure.into(), limit(failure));
-        for reached in [LoginLimit::SessionsPerUser, LoginLimit::SessionsPerUserAndAddress] {
-            assert!(!counts(LoginFailure::TooManySessions(reached)));
-        }
-        assert!(!counts(LoginFailure::Credentials));
-        assert!(counts(LoginFailure::TooManySessions(LoginLimit::Sessions)));
-        assert!(counts(LoginFailure::Unavailable));
-        assert!(may_be_overload(LoginOutcome::Unavailable, Some(Limit::Memory)));
+    fn outage_is_no_overload() {
+        assert!(is_overload(&StoreError::Overloaded));
+        assert!(!is_overload(&StoreError::Unavailable(Outage::Unreachable)));
     }
 }

@@ -96,7 +96,7 @@ impl Exchange<'_> {
         };
         let outcome = relayed.respond(Bytes::from_static(result.message())).await;
         self.subscription = relayed.take_subscription();
-        match outcome.inspect_err(|_| self.record_unavailable())? {
+        match outcome.inspect_err(|error| self.record_unavailable(error))? {
             SaslOutcome::Success { login, .. } => Ok(self.admit(login, connection.ok()).await),
             SaslOutcome::Failure(failure) => Ok(self.refuse(failure).await),
             SaslOutcome::Challenge(_) | SaslOutcome::Handoff { .. } | SaslOutcome::Passthrough(_) => {
