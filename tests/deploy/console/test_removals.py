@@ -37,6 +37,18 @@ def test_real_letter_and_draft_survive_a_campaign(visitor: Visitor, server: Serv
     expect(visitor.main.locator(".tick")).to_have_text([anna, "zoe@bank.example"])
 
 
+def test_editing_the_selection_withdraws_its_preview(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    store(server, anna, [("INBOX", "bank@evil.example", domain), ("Drafts", anna, domain)])
+    visitor.log_in_staff(server.site_token, "/remove-mail")
+    visitor.main.get_by_label("Also in Drafts and Sent").check()
+    visitor.count({"Subject": domain})
+    visitor.sees("Remove 2 messages")
+    visitor.main.get_by_label("Also in Drafts and Sent").uncheck()
+    expect(visitor.main).not_to_contain_text("Remove 2 messages")
+    visitor.press("Count")
+    visitor.sees("Remove 1 message")
+
+
 def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:
     """Case 361."""
     plain = domain.partition(".")[0]

@@ -122,17 +122,30 @@ async function campaignPage(scope) {
     fill(recent, await recentRemovalsCard(scope));
     show(outcome);
   };
+  let isEdited = false;
+  /** @type {Element?} */
+  let preview = null;
   const count = async (/** @type {Values} */ values) => {
     fill(result);
+    isEdited = false;
     const selection = campaignSelection(values);
     const found = await countMail(scope, selection, progress);
-    if (found.messages || found.withheld) return campaignPreview(scope, selection, found, finish);
+    if (isEdited) return null;
+    if (found.messages || found.withheld) {
+      preview = campaignPreview(scope, selection, found, finish);
+      return preview;
+    }
     if (found.failures.length) return card(t`The search is incomplete`, null, failureList(found));
     return notice("", t`No such message was found in ${scope.name}.`);
   };
   const submit = element("button", { class: "primary" }, t`Count`);
   const last = box("row spread", checkbox(t`Also in Drafts and Sent`, "own", false), submit);
   const form = element("form", { class: "stack" }, campaignFields(), last, progress);
+  // A preview removes what it has counted, which is no longer what the form shows.
+  form.addEventListener("input", () => {
+    isEdited = true;
+    preview?.remove();
+  });
   onSubmit(form, (values) => whileBusy(submit, () => count(values).catch(errorNotice).then(show)));
   const purpose = hint(t`For phishing, or mail that was sent by mistake. Counting removes nothing.`);
   return [card(t`Find a message in ${scope.name}`, null, purpose, form), result, recent];
