@@ -49,6 +49,27 @@ def test_editing_the_selection_withdraws_its_preview(visitor: Visitor, server: S
     visitor.sees("Remove 1 message")
 
 
+def test_outcome_names_the_mail_of_unlisted_senders(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    store(server, anna, [("INBOX", f"{number}@evil.example", domain) for number in range(502)])
+    visitor.log_in_staff(server.site_token, "/remove-mail")
+    visitor.count({"Subject": domain})
+    visitor.press("Remove 500 messages")
+    visitor.sees("Removed 500 messages", "Not listed, and not removed: 2 messages")
+
+
+def test_refused_page_names_what_earlier_ones_removed(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    store(server, anna, [("INBOX", "bank@evil.example", domain)])
+    visitor.log_in_staff(server.site_token, f"/accounts/{anna}")
+    visitor.tab("Remove mail")
+    visitor.count({"Subject": domain})
+    # The first page is real, and claims that another follows.
+    visitor.page.route("**/remove", lambda route: route.fulfill(json=route.fetch().json() | {"next": "more"}))
+    refusal = {"code": "limit", "detail": "nothing was removed"}
+    visitor.page.route("**/remove?after=more", lambda route: route.fulfill(status=422, json=refusal))
+    visitor.press("Remove 1 message")
+    visitor.sees("The removal stopped after 1 message")
+
+
 def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:
     """Case 361."""
     plain = domain.partition(".")[0]

@@ -12,6 +12,13 @@ function amountCell({ messages, withheld }) {
   return [formatCount(messages), withheld > 0 && aside(t`and ${formatCount(withheld)} deleted already`)];
 }
 
+/** Warns of the matches whose senders are beyond the end of the list. @param {Totals} found */
+function unlistedNotice(found) {
+  const unlisted = may("site") ? found.messages - sumOf(found.senders, ({ messages }) => messages) : 0;
+  const messages = counted(unlisted, t`message|messages`);
+  return unlisted > 0 && notice("warning", t`Not listed, and not removed: ${messages}. Count again afterwards.`);
+}
+
 /** A real letter among a campaign is rare, so it comes first. @param {Totals} found */
 function senderChoice(found) {
   const rows = found.senders
@@ -22,15 +29,9 @@ function senderChoice(found) {
     [t`Subjects, for example`]: sender.subjects.map((subject) => box("", subject || t`No subject`)),
     [t`Messages`]: amountCell(sender),
   }));
-  const unlisted = found.messages - sumOf(found.senders, ({ messages }) => messages);
   const chosen = () => rows.filter(({ tick }) => tick.checked).map(({ sender }) => sender);
   return {
-    content: [
-      hint(t`The rarest senders come first. Untick those whose mail should stay.`),
-      list,
-      unlisted > 0 &&
-        notice("warning", t`Not listed, and not removed: ${counted(unlisted, t`message|messages`)}. Count again afterwards.`),
-    ],
+    content: [hint(t`The rarest senders come first. Untick those whose mail should stay.`), list, unlistedNotice(found)],
     messages: () => sumOf(chosen(), ({ messages }) => messages),
     conditions: () => (chosen().length ? { exact_senders: chosen().map(({ address }) => address) } : null),
   };
@@ -71,7 +72,8 @@ function campaignPreview(scope, selection, found, finish) {
       const removed = await removeMail(scope, request, choice.messages(), progress);
       const left = await laterCopies(scope, chosen, progress);
       const title = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
-      await finish(card(title, null, failureList(removed), left && notice("warning", left), hint(t`You can undo this below.`)));
+      const warnings = [failureList(removed), unlistedNotice(found), left && notice("warning", left)];
+      await finish(card(title, null, ...warnings, hint(t`You can undo this below.`)));
     } catch (error) {
       await finish([errorNotice(error), hint(t`Count again to see what is left. You can undo any removed part below.`)]);
     }

@@ -92,8 +92,16 @@ async function removeMail(scope, selection, expected, progress) {
   };
   // The page may be closed halfway.
   keepRemoval(removal.id, removal);
-  const bodyAfter = (/** @type {Totals?} */ sum) => ({ ...selection, id: removal.id, expect: expected - (sum?.messages ?? 0) });
-  const removed = await walk(scope, "remove", bodyAfter, progress);
+  let done = 0;
+  const bodyAfter = (/** @type {Totals?} */ sum) => {
+    done = sum?.messages ?? 0;
+    return { ...selection, id: removal.id, expect: expected - done };
+  };
+  const removed = await walk(scope, "remove", bodyAfter, progress).catch((error) => {
+    if (!done) throw error;
+    // The server's "nothing was removed" is true only of the last page.
+    throw new Error(t`The removal stopped after ${counted(done, t`message|messages`)}. In the next accounts: ${error.message}`);
+  });
   keepRemoval(
     removal.id,
     removed.messages || removed.withheld || removed.failures.length ? { ...removal, messages: removed.messages } : null,
