@@ -79,7 +79,7 @@ function failuresCells(row, failures) {
 async function activityOf(account) {
   /** @type {HistoryPage[]} */
   const [logins, failures, changes] = await Promise.all(
-    ["login", "login_failed", "account,password,forward,sending_limit"].map((kind) =>
+    ["login", "login_failed", "account,password,secured,forward,sending_limit"].map((kind) =>
       get(accountPath(account, "history"), { kind, limit: LOGIN_ITEMS }),
     ),
   );
@@ -99,8 +99,11 @@ function guessedPasswords(account, { logins, failures, changes }) {
     if (!own.length) return [];
     const failed = merged(attempts);
     const entered = merged(own);
-    // An owner's device fails too: from a known address with an old password, or until a forgotten one is reset.
-    const isReset = changes.some(({ kind, time, until }) => kind === "password" && until >= failed.time && time <= entered.time);
+    // An owner's device fails too: from a known address, until a forgotten password is reset, or until it is given a new one.
+    const since = Date.parse(failed.time) - DAY_MS;
+    const isReset = changes.some(
+      ({ kind, time, until }) => ["password", "secured"].includes(kind) && Date.parse(until) >= since && time <= entered.time,
+    );
     if (failed.count < GUESSES_MIN || entered.time < failed.time || isReset || !isUnsettled(account, entered)) return [];
     const text = rich`${address} failed to log in ${formatCount(failed.count)} times, and got in on ${moment(entered.time)}.`;
     return { address, text };
