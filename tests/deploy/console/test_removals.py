@@ -1,8 +1,9 @@
 """A removal takes only what its preview has counted."""
 
 import subprocess
+from typing import Any
 
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from .server import PASSWORD, Server
 from .visitor import Visitor
@@ -57,17 +58,44 @@ def test_outcome_names_the_mail_of_unlisted_senders(visitor: Visitor, server: Se
     visitor.sees("Removed 500 messages", "Not listed, and not removed: 2 messages")
 
 
-def test_refused_page_names_what_earlier_ones_removed(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
-    store(server, anna, [("INBOX", "bank@evil.example", domain)])
+def test_each_page_is_bounded_by_its_own_count(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    store(server, anna, [("INBOX", "bank@evil.example", domain), ("INBOX", "zoe@bank.example", domain)])
+    bounds = []
+
+    def two_pages(route: Route) -> None:
+        """The first page is real. The second repeats its count, and refuses the removal."""
+        body: Any = route.request.post_data_json
+        if "expect" in body:
+            bounds.append(body["expect"])
+        if "after=more" not in route.request.url:
+            route.fulfill(json=route.fetch().json() | {"next": "more"})
+        elif "expect" in body:
+            route.fulfill(status=422, json={"code": "limit", "detail": "nothing was removed"})
+        else:
+            route.fulfill(response=route.fetch(url=route.request.url.partition("?")[0]))
+
     visitor.log_in_staff(server.site_token, f"/accounts/{anna}")
     visitor.tab("Remove mail")
+    visitor.page.route("**/mail/remove*", two_pages)
     visitor.count({"Subject": domain})
-    # The first page is real, and claims that another follows.
-    visitor.page.route("**/remove", lambda route: route.fulfill(json=route.fetch().json() | {"next": "more"}))
-    refusal = {"code": "limit", "detail": "nothing was removed"}
-    visitor.page.route("**/remove?after=more", lambda route: route.fulfill(status=422, json=refusal))
-    visitor.press("Remove 1 message")
+    visitor.main.get_by_label("zoe@bank.example").uncheck()
+    visitor.press("Remove 2 messages")
     visitor.sees("The removal stopped after 1 message")
+    assert bounds == [1, 1]
+
+
+def test_account_that_returns_after_the_count_stops_the_removal(
+    visitor: Visitor, server: Server, domain: str, anna: str
+) -> None:
+    store(server, anna, [("INBOX", "bank@evil.example", domain)])
+    skipped = {"failures": [{"account": f"ben@{domain}", "reason": "unavailable"}]}
+    visitor.log_in_staff(server.site_token, f"/accounts/{anna}")
+    visitor.tab("Remove mail")
+    visitor.page.route("**/mail/remove", lambda route: route.fulfill(json=route.fetch().json() | skipped), times=1)
+    visitor.count({"Subject": domain})
+    visitor.press("Remove 1 message")
+    visitor.sees("is available again")
+    assert server.messages(anna) == 1
 
 
 def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:

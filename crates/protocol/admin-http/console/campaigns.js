@@ -32,7 +32,10 @@ function senderChoice(found) {
   const chosen = () => rows.filter(({ tick }) => tick.checked).map(({ sender }) => sender);
   return {
     content: [hint(t`The rarest senders come first. Untick those whose mail should stay.`), list, unlistedNotice(found)],
-    messages: () => sumOf(chosen(), ({ messages }) => messages),
+    messages: (/** @type {Totals} */ { senders }) => {
+      const addresses = new Set(chosen().map(({ address }) => address));
+      return sumOf(senders, ({ address, messages }) => (addresses.has(address) ? messages : 0));
+    },
     conditions: () => (chosen().length ? { exact_senders: chosen().map(({ address }) => address) } : null),
   };
 }
@@ -41,7 +44,7 @@ function senderChoice(found) {
 function wholeChoice(found, id) {
   const row = { ...found, address: id, subjects: [] };
   const list = table([row], "", () => ({ [t`Message-ID`]: id, [t`Messages`]: amountCell(row) }));
-  return { content: [list], messages: () => found.messages, conditions: () => ({}) };
+  return { content: [list], messages: (/** @type {Totals} */ { messages }) => messages, conditions: () => ({}) };
 }
 
 /** Returns a warning if the same selection finds mail now. @param {Scope} scope @param {object} selection @param {Element} progress */
@@ -56,7 +59,7 @@ async function laterCopies(scope, selection, progress) {
 
 /**
  * It is no form, so that Enter removes nothing.
- * @param {Scope} scope @param {ReturnType<typeof campaignSelection>} selection @param {Totals} found
+ * @param {Scope} scope @param {ReturnType<typeof campaignSelection>} selection @param {Count} found
  * @param {(outcome: Content) => Promise<void>} finish
  */
 function campaignPreview(scope, selection, found, finish) {
@@ -68,8 +71,9 @@ function campaignPreview(scope, selection, found, finish) {
     if (!conditions || eviction.isMissing()) return;
     const chosen = { ...selection, ...conditions };
     const request = { ...chosen, before: found.before, evict: eviction.isGiven() };
+    const parts = found.pages.map((page) => ({ ...page, selection: request, expected: choice.messages(page.totals) }));
     try {
-      const removed = await removeMail(scope, request, choice.messages(), progress);
+      const removed = await removeMail(scope, parts, progress);
       const left = await laterCopies(scope, chosen, progress);
       const title = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
       const warnings = [failureList(removed), unlistedNotice(found), left && notice("warning", left)];
@@ -81,7 +85,7 @@ function campaignPreview(scope, selection, found, finish) {
   const submit = button("", remove, "primary");
   submit.classList.add("problem");
   const update = () => {
-    fill(submit, t`Remove ${counted(choice.messages(), t`message|messages`)}`);
+    fill(submit, t`Remove ${counted(choice.messages(found), t`message|messages`)}`);
     submit.disabled = !choice.conditions();
   };
   const preview = card(

@@ -2,6 +2,9 @@
 
 /** @typedef {{name: string, path: string}} Scope An account, a domain, or the whole site. */
 /** @typedef {{id: string, time: string, messages: number?, scope: Scope, by?: string}} RecentRemoval Without a number, it was interrupted. */
+/** @typedef {{after: string?, totals: Totals}} CountedPage */
+/** @typedef {Totals & {pages: CountedPage[]}} Count The sum of all pages, and each by itself. */
+/** @typedef {CountedPage & {selection: object, expected: number}} RemovalPart One request of a removal, bounded by its own count. */
 
 const FAILURES_SHOWN_MAX = 20;
 /** As in the server's pages. */
@@ -56,19 +59,30 @@ function mergedSender(parts) {
   };
 }
 
+/** @param {Scope} scope @param {"remove" | "undo"} verb @param {string?} after @param {object} body @returns {Promise<Totals>} */
+function requestPage({ path }, verb, after, body) {
+  const limit = path === SITE_SCOPE.path ? SITE_PAGE_ACCOUNTS : null;
+  return patiently(() => call("POST", withQuery(`${path}/mail/${verb}`, { after, limit }), body));
+}
+
+/** @param {Element | undefined} progress @param {Totals} sum */
+function showProgress(progress, { searched }) {
+  if (progress) fill(progress, t`Searched ${counted(searched, t`account|accounts`)} so far. Keep this page open.`);
+}
+
 /**
  * Sends a request for each page of accounts, and adds up the results.
  * @param {Scope} scope @param {"remove" | "undo"} verb @param {(sum: Totals?) => object} bodyAfter @param {Element} [progress]
+ * @returns {Promise<Count>}
  */
-async function walk({ path }, verb, bodyAfter, progress) {
-  const limit = path === SITE_SCOPE.path ? SITE_PAGE_ACCOUNTS : null;
-  /** @type {(sum: Totals?) => Promise<Totals>} */
-  const pageAfter = (sum) =>
-    patiently(() => call("POST", withQuery(`${path}/mail/${verb}`, { after: sum?.next, limit }), bodyAfter(sum)));
-  const sum = await pageAfter(null);
+async function walk(scope, verb, bodyAfter, progress) {
+  const first = await requestPage(scope, verb, null, bodyAfter(null));
+  /** @type {Count} */
+  const sum = { ...structuredClone(first), pages: [{ after: null, totals: first }] };
   while (sum.next) {
-    if (progress) fill(progress, t`Searched ${counted(sum.searched, t`account|accounts`)} so far. Keep this page open.`);
-    const page = await pageAfter(sum);
+    showProgress(progress, sum);
+    const page = await requestPage(scope, verb, sum.next, bodyAfter(sum));
+    sum.pages.push({ after: sum.next, totals: page });
     addPage(sum, page);
     sum.next = page.next;
   }
@@ -81,8 +95,21 @@ function countMail(scope, selection, progress) {
   return walk(scope, "remove", (sum) => ({ ...selection, before: sum?.before, evict: isOneAccount(scope) }), progress);
 }
 
-/** @param {Scope} scope @param {object} selection @param {number} expected @param {Element} [progress] */
-async function removeMail(scope, selection, expected, progress) {
+/**
+ * Fails if an account that the count has skipped is back, since no row may have its mail. An account that is still skipped does not
+ * block the others: some causes, such as a migration, last for weeks.
+ * @param {Scope} scope @param {RemovalPart} part
+ */
+async function checkStillSkipped(scope, { after, totals, selection }) {
+  if (!totals.failures.length) return;
+  const { failures } = await requestPage(scope, "remove", after, selection);
+  const skipped = new Set(failures.map(({ account }) => account));
+  if (failures.length < totals.failures.length || totals.failures.some(({ account }) => !skipped.has(account)))
+    throw new Error(t`An account that the count has skipped is available again.`);
+}
+
+/** @param {Scope} scope @param {RemovalPart[]} parts At least one. @param {Element} [progress] */
+async function removeMail(scope, parts, progress) {
   const removal = {
     id: `removal-${randomCode(2)}`,
     time: new Date().toISOString(),
@@ -92,16 +119,23 @@ async function removeMail(scope, selection, expected, progress) {
   };
   // The page may be closed halfway.
   keepRemoval(removal.id, removal);
-  let done = 0;
-  const bodyAfter = (/** @type {Totals?} */ sum) => {
-    done = sum?.messages ?? 0;
-    return { ...selection, id: removal.id, expect: expected - done };
+  const removePart = async (/** @type {RemovalPart} */ part) => {
+    await checkStillSkipped(scope, part);
+    return requestPage(scope, "remove", part.after, { ...part.selection, id: removal.id, expect: part.expected });
   };
-  const removed = await walk(scope, "remove", bodyAfter, progress).catch((error) => {
-    if (!done) throw error;
-    // The server's "nothing was removed" is true only of the last page.
-    throw new Error(t`The removal stopped after ${counted(done, t`message|messages`)}. In the next accounts: ${error.message}`);
-  });
+  const removed = await removePart(parts[0]);
+  for (const part of parts.slice(1)) {
+    showProgress(progress, removed);
+    const page = await removePart(part).catch((error) => {
+      if (!removed.messages) throw error;
+      // The server's "nothing was removed" is true only of the last part.
+      throw new Error(
+        t`The removal stopped after ${counted(removed.messages, t`message|messages`)}. For the rest: ${error.message}`,
+      );
+    });
+    addPage(removed, page);
+  }
+  if (progress) fill(progress);
   keepRemoval(
     removal.id,
     removed.messages || removed.withheld || removed.failures.length ? { ...removal, messages: removed.messages } : null,

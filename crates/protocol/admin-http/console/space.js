@@ -71,7 +71,7 @@ async function countClutter(account, selection, phrase) {
   else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`));
 }
 
-/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
+/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Count} found */
 function confirmClutter(scope, selection, phrase, found) {
   const eviction = evictionConsent(found);
   ask({
@@ -92,7 +92,8 @@ function confirmClutter(scope, selection, phrase, found) {
     verb: t`Remove mail`,
     isDestructive: true,
     action: async () => {
-      const removed = await removeMail(scope, { ...selection, before: found.before, evict: eviction.isGiven() }, found.messages);
+      const request = { ...selection, before: found.before, evict: eviction.isGiven() };
+      const removed = await removeMail(scope, [{ ...found.pages[0], selection: request, expected: found.messages }]);
       const outcome = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
       if (removed.failures.length) tell(outcome, failureList(removed));
       else announce(`${outcome}.`);

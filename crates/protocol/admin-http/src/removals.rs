@@ -35,7 +35,8 @@ pub(crate) struct NewRemoval {
     subject: Option<String>,
     /// Arrived at or after this time, in RFC 3339 format.
     since: Option<String>,
-    /// Arrived before this time; now if left out.
+    /// Arrived before this time; now if left out. With `exact_senders`, `skip_drafts_and_sent` or `trash`, a message must also have
+    /// been put into its mailbox by then.
     before: Option<String>,
     /// A name, or a special use such as `\Junk`.
     mailbox: Option<String>,

@@ -90,15 +90,12 @@ impl SearchService {
         account: AccountId,
         selection: &MailSelection,
     ) -> Result<SelectedMail, StoreError> {
-        let by_rows = selection.clone();
-        let candidates = self.store.read_messages(account, u64::MAX, move |rows| {
-            Ok(read::candidates(rows, &by_rows)?)
-        });
+        let candidates = self.removal_candidates(account, selection).await?;
         let mut found = SelectedMail::default();
         for Candidates {
             mailbox,
             mut messages,
-        } in candidates.await?
+        } in candidates
         {
             if selection.has_header() {
                 let verdicts = self
@@ -179,6 +176,23 @@ impl SearchService {
         Ok(matches.collect())
     }
 
+    /// Returns the messages that match all conditions but those on a header.
+    async fn removal_candidates(
+        &self,
+        account: AccountId,
+        selection: &MailSelection,
+    ) -> Result<Vec<Candidates>, StoreError> {
+        let by_rows = selection.clone();
+        let reading = self.store.read_messages(account, u64::MAX, move |rows| {
+            Ok(read::candidates(rows, &by_rows)?)
+        });
+        let mut candidates = reading.await?;
+        if let Some(before) = selection.before.filter(|_| selection.has_exact_conditions()) {
+            drop_saved_since(&mut candidates, before);
+        }
+        Ok(candidates)
+    }
+
     /// Returns a verdict for each message.
     async fn match_headers(
         &self,
@@ -200,6 +214,17 @@ impl SearchService {
         let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
         Ok(steps.all().await?.into_iter().flatten().collect())
     }
+}
+
+/// Drops the messages that were put into their mailbox after a count. The internal date does not show that, since APPEND can set it.
+fn drop_saved_since(candidates: &mut Vec<Candidates>, count_time: u64) {
+    candidates.retain_mut(|Candidates { mailbox, messages }| {
+        // The save date of deleted mail is the time of its deletion. A counted message that its owner deletes must still be withheld.
+        if mailbox.id != MailboxId::DELETED {
+            messages.retain(|(_, record)| record.saved.0 < count_time);
+        }
+        !messages.is_empty()
+    });
 }
 
 fn verdict(

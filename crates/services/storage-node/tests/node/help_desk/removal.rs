@@ -358,6 +358,34 @@ async fn emptying_trash_takes_what_the_quota_counts_and_leaves_newer_mail() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn exact_selection_leaves_a_backdated_message_that_arrived_after_the_count() {
+    let (site, mut anna) = site(1, 1).await;
+    for subject in ["Verify this", "Verify that"] {
+        append(&mut anna, "INBOX", BEN, subject).await;
+    }
+    let mut exact = MailSelection {
+        exact_senders: vec![BEN.to_owned()],
+        ..phishing()
+    };
+    exact.before = last_step_for_anna(&site, exact.clone(), None).await.before;
+
+    tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    run(&mut anna, r"SELECT INBOX; STORE 1 FLAGS \Deleted; EXPUNGE").await;
+    let text = format!("From: {BEN}\r\nSubject: Verify later\r\n\r\ntext");
+    let date = "\"01-Jan-2001 00:00:00 +0000\"";
+    anna.ok(&format!("APPEND INBOX {date} {{{}+}}\r\n{text}", text.len()))
+        .await;
+    let released = MailSelection {
+        before: exact.before,
+        ..phishing()
+    };
+    assert_eq!(last_step_for_anna(&site, released, None).await.messages, 2);
+    let removed = last_step_for_anna(&site, exact, Some(2)).await;
+    assert_eq!((removed.messages, removed.withheld), (1, 1));
+    assert_eq!(stored(&site).await, [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn exact_conditions_are_refused_until_the_upgrade_is_finalized() {
     let site = Site::new(1, 1, FeatureLevel::VERSION_0_5).await;
     let conditions: [fn(&mut MailSelection); 3] = [
