@@ -132,3 +132,33 @@ def test_emptying_trash_takes_every_trash_and_leaves_a_new_message(visitor: Visi
     visitor.answer("Remove mail", about="2 messages")
     expect(visitor.dialog).to_have_count(0)
     assert server.messages(anna) == 1
+
+
+def test_emptying_trash_leaves_a_folder_that_arrives_later(visitor: Visitor, server: Server, anna: str) -> None:
+    with server.imap(anna) as imap:
+        for folder in ("Trash/Old", "Trash/Rescued", "Project"):
+            imap.create(folder)
+    store(server, anna, [(folder, anna, "old") for folder in ("Trash", "Trash/Old", "Trash/Rescued", "Project")])
+    visitor.log_in_user(anna)
+    visitor.task("What takes the space?")
+    visitor.press("Empty Trash")
+    with server.imap(anna) as imap:
+        assert imap.rename("Project", "Trash/Project")[0] == "OK"
+        assert imap.rename("Trash/Rescued", "Rescued")[0] == "OK"
+    visitor.answer("Remove mail", about="3 messages")
+    expect(visitor.dialog).to_have_count(0)
+    folders = server.call("GET", f"/accounts/{anna}/mailboxes")["items"]
+    assert {folder["name"] for folder in folders if folder["messages"]} == {"Rescued", "Trash/Project"}
+
+
+def test_emptying_trash_covers_more_folders_than_a_count_lists(visitor: Visitor, server: Server, anna: str) -> None:
+    folders = [f"Trash/{number}" for number in range(52)]
+    with server.imap(anna) as imap:
+        for folder in folders:
+            imap.create(folder)
+    store(server, anna, [(folder, anna, "old") for folder in folders])
+    visitor.log_in_user(anna)
+    visitor.task("What takes the space?")
+    visitor.press("Empty Trash")
+    visitor.answer("Remove mail", about="52 messages")
+    assert server.messages(anna) == 0

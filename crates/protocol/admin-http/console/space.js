@@ -62,17 +62,39 @@ function spacePicture({ usage, quota }, folders) {
   );
 }
 
+/**
+ * Divides a count of Trash by folder. A folder that is moved there later keeps the save dates of its mail, so only its name tells it apart.
+ * @param {Account} account @param {Count} found @returns {Promise<RemovalPart[]>}
+ */
+async function trashParts(account, found) {
+  const inFolder = (/** @type {string} */ mailbox) => ({ trash: true, mailbox, before: found.before });
+  const amounts = new Map(found.matches.map(({ mailbox, messages }) => [mailbox, messages]));
+  // A count lists only its first 50 folders.
+  if (sumOf(found.matches, ({ messages }) => messages) < found.messages) {
+    for (const { name } of withSubfolders(await foldersOf(account), isTrash)) {
+      if (!amounts.has(name))
+        amounts.set(name, (await requestPage(accountScope(account), "remove", null, inFolder(name))).messages);
+    }
+  }
+  // Each folder has a bound of its own, and a failure of the whole count need not concern it.
+  const totals = { ...found, failures: [] };
+  const parts = Array.from(amounts, ([name, expected]) => ({ after: null, totals, selection: inFolder(name), expected }));
+  return parts.filter(({ expected }) => expected > 0);
+}
+
 /** @param {Account} account @param {object} selection @param {string} phrase */
 async function countClutter(account, selection, phrase) {
   const scope = accountScope(account);
   const found = await countMail(scope, selection);
-  if (found.messages) confirmClutter(scope, selection, phrase, found);
+  const whole = { ...found.pages[0], selection: { ...selection, before: found.before }, expected: found.messages };
+  const parts = "trash" in selection ? await trashParts(account, found) : [whole];
+  if (found.messages) confirmClutter(scope, parts, phrase, found);
   else if (found.failures.length) tell(t`The search is incomplete`, failureList(found));
   else tell(t`Nothing to remove`, paragraph(t`No message ${phrase} was found in ${scope.name}.`));
 }
 
-/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Count} found */
-function confirmClutter(scope, selection, phrase, found) {
+/** @param {Scope} scope @param {RemovalPart[]} parts @param {string} phrase @param {Totals} found */
+function confirmClutter(scope, parts, phrase, found) {
   const eviction = evictionConsent(found);
   ask({
     title: t`Remove ${counted(found.messages, t`message|messages`)} from ${scope.name}?`,
@@ -92,8 +114,8 @@ function confirmClutter(scope, selection, phrase, found) {
     verb: t`Remove mail`,
     isDestructive: true,
     action: async () => {
-      const request = { ...selection, before: found.before, evict: eviction.isGiven() };
-      const removed = await removeMail(scope, [{ ...found.pages[0], selection: request, expected: found.messages }]);
+      const consented = parts.map((part) => ({ ...part, selection: { ...part.selection, evict: eviction.isGiven() } }));
+      const removed = await removeMail(scope, consented);
       const outcome = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
       if (removed.failures.length) tell(outcome, failureList(removed));
       else announce(`${outcome}.`);

@@ -40,7 +40,8 @@ pub(crate) struct NewRemoval {
     before: Option<String>,
     /// A name, or a special use such as `\Junk`.
     mailbox: Option<String>,
-    /// Only the mailboxes that the quota counts as Trash, which can be more than `\Trash`.
+    /// Only the mailboxes that the quota counts as Trash, which can be more than `\Trash`. With a name in `mailbox` and no
+    /// `subfolders`: that mailbox, if it is one of them or below one.
     trash: bool,
     /// Also the mailboxes below `mailbox` or `trash`. Only for one account.
     subfolders: bool,

@@ -42,7 +42,11 @@ impl AccountRouter {
         if selection.has_exact_conditions() {
             self.check_finalized(FeatureLevel::EXACT_REMOVALS)?;
         }
-        if let (AccountScope::Account(account), Some(_)) = (scope, &selection.mailbox) {
+        // Trash is emptied folder by folder, and a folder that has left it since the count is no error.
+        if let AccountScope::Account(account) = scope
+            && selection.mailbox.is_some()
+            && !selection.is_in_trash
+        {
             let tree = self.mailbox_list(account).await?;
             if !tree
                 .entries

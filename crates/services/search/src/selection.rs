@@ -7,7 +7,7 @@ use account_store::{GroupContent, Listed, ScanKind, listed_field};
 use mail_message::entity::{FieldAddress, fields_named};
 use mailstore::account::QuotaUsage;
 use mailstore::flags::{FlagBits, SystemFlag};
-use mailstore::mailbox::Mailbox;
+use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::MessageRecord;
 use mailstore::name::MailboxName;
 use mailstore::support::{MailSelection, RemovalMatch, RemovalSender, SenderCounts};
@@ -182,11 +182,20 @@ impl SearchService {
         account: AccountId,
         selection: &MailSelection,
     ) -> Result<Vec<Candidates>, StoreError> {
-        let by_rows = selection.clone();
+        let folder = trash_folder(selection);
+        let mut by_rows = selection.clone();
+        if folder.is_some() {
+            // Reading all of Trash shows whether the folder is still in it.
+            by_rows.mailbox = None;
+            by_rows.includes_subfolders = true;
+        }
         let reading = self.store.read_messages(account, u64::MAX, move |rows| {
             Ok(read::candidates(rows, &by_rows)?)
         });
         let mut candidates = reading.await?;
+        if let Some(folder) = folder {
+            candidates.retain(|one| one.mailbox.name == folder);
+        }
         if let Some(before) = selection.before.filter(|_| selection.has_exact_conditions()) {
             drop_saved_since(&mut candidates, before);
         }
@@ -214,6 +223,15 @@ impl SearchService {
         let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
         Ok(steps.all().await?.into_iter().flatten().collect())
     }
+}
+
+/// Returns the name of the mailbox if a selection is for a single one in or below Trash.
+fn trash_folder(selection: &MailSelection) -> Option<MailboxName> {
+    let name = selection.mailbox.as_deref()?;
+    if !selection.is_in_trash || selection.includes_subfolders || SpecialUse::named(name).is_some() {
+        return None;
+    }
+    MailboxName::parse(name).ok()
 }
 
 /// Drops the messages that were put into their mailbox after a count. The internal date does not show that, since APPEND can set it.

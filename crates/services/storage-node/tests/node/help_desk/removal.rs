@@ -386,6 +386,26 @@ async fn exact_selection_leaves_a_backdated_message_that_arrived_after_the_count
 }
 
 #[tokio::test(start_paused = true)]
+async fn named_folder_is_selected_only_in_trash() {
+    let (site, mut anna) = site(1, 1).await;
+    run(&mut anna, "CREATE Trash/Old; CREATE Trash/Project").await;
+    for mailbox in ["INBOX", "Trash", "Trash/Old", "Trash/Project"] {
+        append(&mut anna, mailbox, BEN, "Lunch").await;
+    }
+    for (folder, messages) in [("INBOX", 0), ("Trash/Gone", 0), ("Trash", 1), ("Trash/Old", 1)] {
+        let selection = MailSelection {
+            is_in_trash: true,
+            mailbox: Some(folder.to_owned()),
+            ..MailSelection::default()
+        };
+        let removed = last_step_for_anna(&site, selection, Some(1)).await;
+        assert_eq!((removed.messages, removed.failure), (messages, None), "{folder}");
+    }
+    assert_eq!(stored(&site).await, [2, 0]);
+    assert_eq!(undo(&site).await, (2, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn exact_conditions_are_refused_until_the_upgrade_is_finalized() {
     let site = Site::new(1, 1, FeatureLevel::VERSION_0_5).await;
     let conditions: [fn(&mut MailSelection); 3] = [
