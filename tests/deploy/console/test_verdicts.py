@@ -26,7 +26,15 @@ def test_history_leads_to_a_verdict_only_with_a_cause(visitor: Visitor, server: 
     usual = event("login", 200, HOME)
     guesses = [event("login_failed", 5, STRANGER, 40), event("login", 3, STRANGER)]
     limit = event("sending_limit", 0.5, HOME, detail="reached")
+    # A typing error, a login, a new password, and ten retries with the old one.
+    stale = [event("login", 5, STRANGER), event("password", 4, HOME)]
+    retries = event("login_failed", 3, STRANGER, 10)
+    typo = event("login_failed", 6, STRANGER)
     cases = [
+        ([*stale, retries, typo], None),
+        ([*stale, typo | {"count": 11, "until": retries["until"]}], None),
+        ([*guesses, event("login_failed", 1, STRANGER, 5)], f"{STRANGER} failed to log in 40 times"),
+        ([event("sending_limit", 1.5, HOME, detail="reached")], None),
         (guesses, f"{STRANGER} failed to log in 40 times"),
         (guesses[:1], None),
         ([event("login_failed", 5, STRANGER, 3), guesses[1]], None),

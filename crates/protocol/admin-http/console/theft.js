@@ -97,14 +97,17 @@ function guessedPasswords(account, { logins, failures, changes }) {
   return Array.from(grouped(failures, ({ actor }) => actor.address ?? "")).flatMap(([address, attempts]) => {
     const own = logins.filter(({ actor }) => actor.address === address);
     if (!own.length) return [];
-    const failed = merged(attempts);
     const entered = merged(own);
+    // An item has only its first and last time, so one that goes on after the login does not show how many failures came before.
+    const earlier = attempts.filter(({ until }) => until <= entered.time);
+    if (!earlier.length) return [];
+    const failed = merged(earlier);
     // An owner's device fails too: from a known address, until a forgotten password is reset, or until it is given a new one.
     const since = Date.parse(failed.time) - DAY_MS;
     const isReset = changes.some(
       ({ kind, time, until }) => ["password", "secured"].includes(kind) && Date.parse(until) >= since && time <= entered.time,
     );
-    if (failed.count < GUESSES_MIN || entered.time < failed.time || isReset || !isUnsettled(account, entered)) return [];
+    if (failed.count < GUESSES_MIN || isReset || !isUnsettled(account, entered)) return [];
     const text = rich`${address} failed to log in ${formatCount(failed.count)} times, and got in on ${moment(entered.time)}.`;
     return { address, text };
   });

@@ -1,5 +1,8 @@
 // What an account's first screen concludes. A verdict says what was seen, and offers the next step; none says that all is well.
 
+/** The time in which a used-up sending allowance returns. */
+const SENDING_REFILL_MS = 3_600_000;
+
 /**
  * @typedef {{forward: Forward, folders: Mailbox[]?, activity: Activity | Error | null, signs: Sign[]}} Findings
  * What the first screen has read. A part is `null` if the role may not see it.
@@ -67,7 +70,7 @@ function sendingVerdict(account, { activity }) {
   if (!activity || activity instanceof Error) return null;
   // A new limit refills the budget.
   const last = activity.changes.find(({ kind, detail }) => kind === "sending_limit" || detail === "sending limit changed");
-  if (last?.kind !== "sending_limit" || Date.parse(last.until) < Date.now() - DAY_MS) return null;
+  if (last?.kind !== "sending_limit" || Date.parse(last.until) < Date.now() - SENDING_REFILL_MS) return null;
   const limit = knownInventory(account)?.recipients_per_hour ?? null;
   const logins = withQuery(accountPath(account, "history"), { show: "logins" });
   return verdictBox(
