@@ -98,6 +98,20 @@ def test_account_that_returns_after_the_count_stops_the_removal(
     assert server.messages(anna) == 1
 
 
+def test_mail_in_a_skipped_account_is_not_blamed_on_its_sender(
+    visitor: Visitor, server: Server, domain: str, anna: str
+) -> None:
+    store(server, anna, [("INBOX", "bank@evil.example", domain)])
+    visitor.log_in_staff(server.site_token, f"/accounts/{anna}")
+    visitor.tab("Remove mail")
+    visitor.count({"Subject": domain})
+    nothing = server.call("POST", f"/accounts/{anna}/mail/remove", {"subject": "no such subject"})
+    skipped = nothing | {"failures": [{"account": anna, "reason": "it is being restored"}]}
+    visitor.page.route("**/mail/remove", lambda route: route.fulfill(json=skipped), times=1)
+    visitor.press("Remove 1 message")
+    visitor.sees("Still there: 1 message. Count again when no account is skipped.")
+
+
 def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:
     """Case 361."""
     plain = domain.partition(".")[0]

@@ -47,14 +47,18 @@ function wholeChoice(found, id) {
   return { content: [list], messages: (/** @type {Totals} */ { messages }) => messages, conditions: () => ({}) };
 }
 
-/** Returns a warning if the same selection finds mail now. @param {Scope} scope @param {object} selection @param {Element} progress */
-async function laterCopies(scope, selection, progress) {
+/**
+ * Returns a warning if the same selection finds mail now.
+ * @param {Scope} scope @param {object} selection @param {boolean} hasSkipped Whether the removal skipped accounts. @param {Element} progress
+ */
+async function laterCopies(scope, selection, hasSkipped, progress) {
   const left = await countMail(scope, selection, progress).catch(() => null);
   if (!left || (!left.messages && left.failures.length))
     return t`Copies that arrived after the count could not be searched for. Count again.`;
-  return (
-    left.messages > 0 && t`Still there: ${counted(left.messages, t`message|messages`)}. Have the sender blocked, and count again.`
-  );
+  if (!left.messages) return null;
+  const messages = counted(left.messages, t`message|messages`);
+  if (hasSkipped || left.failures.length) return t`Still there: ${messages}. Count again when no account is skipped.`;
+  return t`Still there: ${messages}. Count again. If new copies keep arriving, have the sender blocked.`;
 }
 
 /**
@@ -74,7 +78,7 @@ function campaignPreview(scope, selection, found, finish) {
     const parts = found.pages.map((page) => ({ ...page, selection: request, expected: choice.messages(page.totals) }));
     try {
       const removed = await removeMail(scope, parts, progress);
-      const left = await laterCopies(scope, chosen, progress);
+      const left = await laterCopies(scope, chosen, removed.failures.length > 0, progress);
       const title = t`Removed ${counted(removed.messages, t`message|messages`)} from ${scope.name}`;
       const warnings = [failureList(removed), unlistedNotice(found), left && notice("warning", left)];
       await finish(card(title, null, ...warnings, hint(t`You can undo this below.`)));
