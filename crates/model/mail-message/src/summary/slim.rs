@@ -1,6 +1,6 @@
 //! Slim summaries, which have only the header fields that clients list, sort and thread by.
 //!
-//! Signatures and trace fields are most of a header, and so of a summary. A slim summary has no [header](SummaryRef::header), like that of
+//! Signatures and the fields of filters are most of a header, and so of a summary. A slim summary has no [header](SummaryRef::header), like that of
 //! a message whose header is too long. So code that wants another field reads it from the message, and never misses one.
 
 use std::borrow::Cow;
@@ -11,10 +11,10 @@ use crate::header::field::fields;
 use crate::limits::HEADER_INLINE_BYTES_MAX;
 
 /// The fields of the envelope and of JMAP's properties, and those that mail clients fetch for a list of messages. A field that a message
-/// lacks takes no space.
+/// lacks takes no space. `Received` is large, but Thunderbird fetches it.
 ///
 /// Stored pages and proxies of other versions rely on this list. A longer one needs a new page version, and a new field in requests.
-const LISTING_FIELDS: [&str; 47] = [
+const LISTING_FIELDS: [&str; 51] = [
     "from",
     "to",
     "subject",
@@ -49,11 +49,15 @@ const LISTING_FIELDS: [&str; 47] = [
     "mail-reply-to",
     "newsgroups",
     "priority",
+    "received",
+    "resent-bcc",
     "resent-cc",
     "resent-date",
     "resent-from",
     "resent-subject",
     "resent-to",
+    "return-path",
+    "x-draft-info",
     "x-k9mail-identity",
     "x-label",
     "x-msmail-priority",
@@ -119,8 +123,8 @@ mod tests {
         for message in [
             "Received: x\r\nFROM : a@b\r\nDKIM-Signature: y\r\n z\r\nTo: c@d,\r\n e@f\r\nto: g@h\r\n\r\nCc: text",
             " From: folded\nno colon\nSubject: bare\n\ntext",
-            "Received: x\r\nSubject: cut short\r",
-            "Received: x\r\n\r\n",
+            "X-Spam: x\r\nSubject: cut short\r",
+            "X-Spam: x\r\n\r\n",
             "",
             long.as_str(),
         ] {
@@ -140,6 +144,17 @@ mod tests {
             for at in (0..SLOTS).filter(|at| *at != Slot::Header as usize) {
                 assert_eq!(slim.view().slot_at(at), whole.view().slot_at(at));
             }
+        }
+    }
+
+    #[test]
+    fn listings_of_thunderbird_and_roundcube_need_no_other_field() {
+        let thunderbird = "From To Cc Bcc Subject Date Message-ID Priority X-Priority References Newsgroups In-Reply-To Content-Type \
+                           Reply-To Received";
+        let roundcube =
+            "Return-Path Resent-Bcc X-Draft-Info Disposition-Notification-To List-Post Mail-Followup-To";
+        for field in thunderbird.split(' ').chain(roundcube.split(' ')) {
+            assert!(is_listing_field(field.as_bytes()), "{field}");
         }
     }
 
