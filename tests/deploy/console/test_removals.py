@@ -18,7 +18,6 @@ def store(server: Server, address: str, messages: list[tuple[str, str, str]]) ->
 
 
 def test_real_letter_and_draft_survive_a_campaign(visitor: Visitor, server: Server, anna: str) -> None:
-    """Case 360."""
     campaign = [("INBOX", "Bank <bank@evil.example>", f"Overdue bill {number}") for number in range(60)]
     real = [("INBOX", "Bank <zoe@bank.example>", "Your overdue bill"), ("Drafts", anna, "Re: overdue bill")]
     store(server, anna, campaign + real)
@@ -113,7 +112,6 @@ def test_mail_in_a_skipped_account_is_not_blamed_on_its_sender(
 
 
 def test_site_is_paged_and_includes_accounts_without_a_domain(server: Server, domain: str, anna: str) -> None:
-    """Case 361."""
     plain = domain.partition(".")[0]
     command = [server.program, "account", "add", plain, "--password-stdin", "--data-dir", server.directory]
     subprocess.run(command, input=PASSWORD, text=True, check=True)

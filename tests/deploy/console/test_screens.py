@@ -59,7 +59,6 @@ def test_screens_pass_the_audit(
 
 @pytest.mark.parametrize("locale", ["en-GB", "fr-FR"])
 def test_header_is_one_row_and_a_phone_shows_content_early(visitor: Visitor, server: Server, anna: str) -> None:
-    """Case 363."""
 
     def brand(route: Route) -> None:
         response = route.fetch()

@@ -67,7 +67,6 @@ def test_history_leads_to_a_verdict_only_with_a_cause(visitor: Visitor, server: 
 def test_forward_to_a_later_account_is_named_on_its_page_only(
     visitor: Visitor, server: Server, domain: str, anna: str
 ) -> None:
-    """Case 362."""
     successor = f"ben@{domain}"
     server.call("PUT", f"/accounts/{anna}/forward", {"targets": [successor], "keep_copy": True})
     visitor.log_in_staff(server.token(domain, "domain-admin", "--domain", domain), f"/accounts/{anna}")
