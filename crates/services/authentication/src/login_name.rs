@@ -61,10 +61,8 @@ impl Provisioner {
             return Ok(Some(known));
         }
         // Their address in the source may be an alias of the account, whose own address then finds them too.
-        let by_address = self.ask_by_name(&query, Some(account)).await?;
-        let address = by_address
-            .and_then(|user| user.profile)
-            .map(|profile| profile.address);
+        let by_address = self.ask_for_profile(&query, Some(account)).await?;
+        let address = by_address.map(|profile| profile.address);
         let is_same = known
             .profile
             .as_ref()
@@ -87,10 +85,7 @@ impl Provisioner {
         let mut locked = None;
         for name in names {
             let query = IdentityQuery::for_mail(name);
-            let profile = self
-                .ask_by_name(&query, None)
-                .await?
-                .and_then(|known| known.profile);
+            let profile = self.ask_for_profile(&query, None).await?;
             // An earlier source may have the same name.
             let Some(profile) = profile.filter(|profile| profile.address == *address) else {
                 continue;
@@ -124,10 +119,7 @@ impl Provisioner {
         let mut refusal = StoreError::from(Rejection::NoSuchAddress);
         for name in names {
             let query = IdentityQuery::for_mail(name);
-            let profile = self
-                .ask_by_name(&query, None)
-                .await?
-                .and_then(|known| known.profile);
+            let profile = self.ask_for_profile(&query, None).await?;
             let Some(profile) = profile.filter(|profile| !profile.conflicts_with(account)) else {
                 continue;
             };
@@ -275,6 +267,16 @@ impl Provisioner {
             }
         }
         Ok(false)
+    }
+
+    /// Returns the profile of the user whom an external source finds under the query's name alone.
+    async fn ask_for_profile(
+        &self,
+        query: &IdentityQuery,
+        account: Option<&Account>,
+    ) -> Result<Option<UserProfile>, StoreError> {
+        let known = self.ask_by_name(query, account).await?;
+        Ok(known.and_then(|known| known.profile))
     }
 
     /// Looks a login name up in the external sources. They may have given it to somebody else, who does not count.
