@@ -326,7 +326,7 @@ impl Replicas {
     }
 
     /// Applies the fetch rate limit to this many bytes.
-    pub(crate) async fn throttle_fetch(&self, bytes: u64) {
+    pub async fn throttle_fetch(&self, bytes: u64) {
         self.inner.fetch_limiter.consume(bytes).await;
     }
 

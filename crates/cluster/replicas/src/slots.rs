@@ -9,6 +9,7 @@ mod control;
 mod copy;
 mod leader;
 mod mover;
+mod pass_fence;
 mod refusal;
 mod second_site;
 
@@ -29,13 +30,14 @@ pub use refusal::{is_not_here, refusal};
 
 use content::ArrivalScan;
 use copy::Cursor;
+use pass_fence::PassFence;
 
 /// The slots that are being copied away from each group that this node leads.
 pub type Departures = BTreeMap<GroupId, SlotSet>;
 
 type SharedArrivalScan = Arc<tokio::sync::Mutex<ArrivalScan>>;
 
-/// A node's in-memory state for slot moves. It is only an optimization and may be lost.
+/// A node's in-memory state for slot moves. It may be lost with the process, whose passes end with it.
 #[derive(Default)]
 pub(crate) struct SlotMoveCache {
     /// The last known leader of each group.
@@ -46,6 +48,8 @@ pub(crate) struct SlotMoveCache {
     copies: AtomicU32,
     /// The copies that a call has left unfinished, by their target group.
     cursors: Mutex<BTreeMap<(GroupId, Subject), Cursor>>,
+    /// The fence of the latest move to each local group.
+    fences: Mutex<BTreeMap<(GroupId, MoveId), Arc<PassFence>>>,
     departures: watch::Sender<Departures>,
 }
 
@@ -69,6 +73,13 @@ impl SlotMoveCache {
         self.cursors.lock().retain(|(to, _), _| *to != group);
         self.departures
             .send_if_modified(|all| all.remove(&group).is_some());
+    }
+
+    /// Returns the fence of a move, discarding those of earlier moves to the same group.
+    fn fence(&self, group: GroupId, moving: MoveId) -> Arc<PassFence> {
+        let mut all = self.fences.lock();
+        all.retain(|(to, of), _| *to != group || *of >= moving);
+        Arc::clone(all.entry((group, moving)).or_default())
     }
 
     /// Returns the scan state of a move, discarding that of an earlier move to the same group.

@@ -38,6 +38,17 @@ impl Replicas {
         subject: Subject,
         command: Command,
     ) -> Result<Reply, StoreError> {
+        self.commit_in_term(group, None, subject, command).await
+    }
+
+    /// Like [`commit`](Self::commit), but only as the leader of `term`, if one is given.
+    pub(super) async fn commit_in_term(
+        &self,
+        group: &Group<MailMachine>,
+        term: Option<u64>,
+        subject: Subject,
+        command: Command,
+    ) -> Result<Reply, StoreError> {
         let entry = Entry {
             subject,
             request: None,
@@ -46,7 +57,7 @@ impl Replicas {
             inline_blobs: Vec::new(),
             policy: None,
         };
-        let committed = group.propose(group.machine().encode(&entry)).await;
+        let committed = group.propose_in(term, group.machine().encode(&entry)).await;
         let committed = committed.map_err(|error| self.store_error(&error))?;
         committed.reply.map_err(StoreError::from)
     }

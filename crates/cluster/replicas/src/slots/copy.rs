@@ -19,6 +19,7 @@ use rpc::{CopyProgress, SlotMove, SubjectRows};
 use tokio::time::Instant;
 use topology::FeatureLevel;
 
+use super::pass_fence::{PassFence, PassPermit};
 use crate::Replication;
 use crate::replicas::Replicas;
 
@@ -31,6 +32,10 @@ const COPIES_MAX: usize = 8;
 struct Pass<'a> {
     replicas: &'a Replicas,
     target: &'a Group<MailMachine>,
+    /// The target's term. In a later one, another leader may have made the last pass.
+    term: u64,
+    fence: &'a PassFence,
+    permit: &'a PassPermit<'a>,
     slots: &'a SlotMove,
     /// Whether the source is frozen.
     is_urgent: bool,
@@ -66,11 +71,25 @@ impl Replicas {
         slots: &SlotMove,
         urgent: bool,
     ) -> Result<CopyProgress, StoreError> {
+        let fence = self.slot_work().fence(slots.to, slots.moving);
+        let permit = if urgent {
+            fence.exclusive().await
+        } else {
+            fence.shared().await
+        };
         let target = self.leading(slots.to).await?;
+        let term = target.status().term;
+        if urgent {
+            let settled = fence.settle(&target).await;
+            settled.map_err(|error| self.store_error(&error))?;
+        }
         let work = self.differing(&target, slots).await?;
         let pass = &Pass {
             replicas: self,
             target: &target,
+            term,
+            fence: &fence,
+            permit: &permit,
             slots,
             is_urgent: urgent,
             follows_changes: self.feature_level() >= FeatureLevel::UNATTENDED_SPLITS,
@@ -176,7 +195,7 @@ impl Pass<'_> {
     fn new_cursor(&self, base: Option<u64>) -> Cursor {
         Cursor {
             moving: self.slots.moving,
-            copy: self.replicas.slot_work().new_copy(self.target.status().term),
+            copy: self.replicas.slot_work().new_copy(self.term),
             next_piece: 0,
             after: None,
             source_index: 0,
@@ -234,7 +253,14 @@ impl Pass<'_> {
             // The first chunk of a whole copy only gets `SlotStep` when the slot is not arriving.
             let may_be_overtaken = cursor.next_piece > 0 || cursor.base.is_some();
             let install = Command::Rows(RowsCommand::Install(piece));
-            match self.replicas.commit(self.target, subject.clone(), install).await {
+            let commit = self
+                .replicas
+                .commit_in_term(self.target, Some(self.term), subject.clone(), install);
+            let Some(committed) = self.fence.admit(self.permit, Box::pin(commit)).await else {
+                tracing::debug!(?subject, "dropping a chunk that was read before the source froze");
+                return Ok(false);
+            };
+            match committed {
                 Ok(_) => cursor.next_piece += 1,
                 Err(StoreError::Rejected(Rejection::SlotStep)) if may_be_overtaken => return Ok(false),
                 Err(StoreError::Rejected(Rejection::DecisionConflict)) => return Ok(false),

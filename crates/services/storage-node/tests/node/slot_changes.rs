@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mailstore::GroupId;
-use mailstore::command::{Command, MailboxCommand, MessageCommand, Subject};
+use futures::FutureExt;
+use mailstore::command::{AddressCommand, Command, MailboxCommand, MessageCommand, Subject};
 use mailstore::name::MailboxName;
 use mailstore::slots::{SlotCommand, SlotStep};
+use mailstore::{GroupId, Reply};
 use replicas::{Replicas, Replication, SlotLedger};
 use rpc::{SlotControl, SlotMove};
 
 use crate::slots::write_while_moving;
-use crate::slots_fixture::{NODES, SlotFixture, account, message, name, until};
-use crate::support::mail;
+use crate::slots_fixture::{ACCOUNT, NODES, SlotFixture, account, message, name, until};
+use crate::support::{address, mail};
 
 /// Their rows exceed one response of the source.
 const THOUSANDS: usize = 90;
@@ -144,4 +145,45 @@ async fn large_account_that_never_rests_moves_with_a_short_pause() {
     );
     let slowest = stage.client.slowest;
     assert!(slowest < Duration::from_millis(500), "a write took {slowest:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn throttled_pass_does_not_bring_back_an_address_that_the_target_never_had() {
+    let mut stage = SlotFixture::new(1).await;
+    let source = stage.groups.0;
+    let record = Subject::Address(address("demo@example.org"));
+    let reserve = Command::Address(AddressCommand::Reserve { account: ACCOUNT });
+    assert_eq!(
+        stage.propose_at(source, record.clone(), reserve).await,
+        Reply::Done
+    );
+    let slots = accept(&mut stage).await;
+    let target = leader(&stage, slots.to).await;
+    // The first pass now waits for seconds between reading the address and installing it.
+    assert!(target.throttle_fetch(64 * 1024 * 1024).now_or_never().is_none());
+    let throttled = target.copy_slots(slots.clone(), false);
+    let cut_over = Box::pin(async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let release = Command::Address(AddressCommand::Release { account: ACCOUNT });
+        assert_eq!(stage.propose_at(source, record, release).await, Reply::Done);
+        let freeze = Command::Slots(SlotCommand {
+            move_id: slots.moving,
+            slots: slots.slots.clone(),
+            step: SlotStep::Freeze { to: slots.to },
+        });
+        assert_eq!(
+            stage.propose_at(source, Subject::Header, freeze).await,
+            Reply::Done
+        );
+        target.copy_slots(slots.clone(), true).await
+    });
+    let (throttled, last) = tokio::join!(throttled, cut_over);
+    assert_eq!(last.expect("the last pass").remaining, 0);
+    let arrived = target
+        .slot_subjects(slots.to, slots.slots.clone())
+        .await
+        .expect("a list");
+    let arrived: Vec<_> = arrived.into_iter().map(|listed| listed.subject).collect();
+    assert_eq!(arrived, [account()]);
+    assert_eq!(throttled.expect("the throttled pass").copied, 0);
 }
