@@ -2,9 +2,12 @@
 //!
 //! The account stores such names, so that it follows its source without its owner's password: in tickets, app passwords and deliveries.
 
+use std::time::Duration;
+
 use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
+use mailstore::source_key::OwnerLookup;
 use mailstore::support::NOT_FINALIZED;
 use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
@@ -12,6 +15,13 @@ use sasl::{IdentityQuery, KnownUser, UserProfile};
 use topology::FeatureLevel;
 
 use crate::provisioning::{Provisioner, has_address};
+
+/// How long the mail of a missing owner is deferred, if they may only have a new login name. It is longer than the five days for which
+/// MTAs usually retry a message.
+const MISSING_OWNER_DEFERRAL: Duration = Duration::from_hours(7 * 24);
+/// The temporary error for that mail.
+const OWNER_MISSING: StoreError =
+    StoreError::limit("the identity source does not find the account's owner by their login names");
 
 impl Provisioner {
     /// Repeats a query for an account's address under its login names, and then under one that the source lists for the address.
@@ -102,7 +112,7 @@ impl Provisioner {
     /// or only one of the account and the source has been given a new address.
     ///
     /// # Errors
-    /// [`Rejection::NoSuchAddress`] if the owner has left, and [`ReachedLimit::OtherOwner`] while that is unclear.
+    /// [`Rejection::NoSuchAddress`] if the owner has left, and a temporary error while that is unclear.
     pub(crate) async fn check_changed_address(&self, account: &Account) -> Result<(), StoreError> {
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         let Some(linked) = account.credentials.linked_address().filter(|_| !is_removed) else {
@@ -116,7 +126,7 @@ impl Provisioner {
         {
             names.push(name);
         }
-        let mut refusal = StoreError::from(Rejection::NoSuchAddress);
+        let mut has_new_address = false;
         for name in names {
             let query = IdentityQuery::for_mail(name);
             let profile = self.ask_for_profile(&query, None).await?;
@@ -125,6 +135,7 @@ impl Provisioner {
             };
             if Address::candidates(profile.address.as_str()).contains(&linked) {
                 tracing::debug!(account = %account.id, %linked, "accepting mail for a renamed account whose identity source has its former address");
+                self.note_owner_found(account).await;
                 return Ok(());
             }
             // With an account of their own, the user of that name is somebody else.
@@ -134,10 +145,56 @@ impl Provisioner {
                     "the identity source has another address for an account's login name, so its mail is deferred; for the same \
                      person run `facteur account rename ADDRESS NEW_ADDRESS`, and otherwise remove the account"
                 );
-                refusal = ReachedLimit::OtherOwner.into();
+                has_new_address = true;
             }
         }
-        Err(refusal)
+        if has_new_address {
+            return Err(ReachedLimit::OtherOwner.into());
+        }
+        Err(self.refuse_for_missing_owner(account).await)
+    }
+
+    /// Returns the error for the mail of an account whose owner has none of its login names. A source that cannot be searched by
+    /// address gives the same answer for a new login name as for a user who has left, so the mail is deferred at first.
+    async fn refuse_for_missing_owner(&self, account: &Account) -> StoreError {
+        let now = self.store.steady_now();
+        match account.credentials.owner_lookup() {
+            OwnerLookup::ByAddress => return Rejection::NoSuchAddress.into(),
+            OwnerLookup::MissingSince(since) if since.after(MISSING_OWNER_DEFERRAL) <= now => {
+                tracing::info!(
+                    account = %account.id, address = %account.address,
+                    "the identity source has not found an account's owner for seven days, so its mail is rejected; if they have a new \
+                     login name, run `facteur account passwd ADDRESS --from-source --login-name NAME`"
+                );
+                return Rejection::NoSuchAddress.into();
+            }
+            OwnerLookup::MissingSince(_) => {}
+            OwnerLookup::ByLoginName => {
+                let missing = OwnerLookup::MissingSince(now);
+                self.store_owner_lookup(account, missing).await;
+            }
+        }
+        tracing::warn!(
+            account = %account.id, address = %account.address,
+            "the identity source does not find an account's owner by their login names, so its mail is deferred for seven days and then \
+             rejected; if they have a new name, run `facteur account passwd ADDRESS --from-source --login-name NAME`, and if they have \
+             left, remove the account"
+        );
+        OWNER_MISSING
+    }
+
+    /// Records that a delivery has found an account's owner, so that a later absence gets the whole deferral again.
+    pub(crate) async fn note_owner_found(&self, account: &Account) {
+        if matches!(account.credentials.owner_lookup(), OwnerLookup::MissingSince(_)) {
+            self.store_owner_lookup(account, OwnerLookup::ByLoginName).await;
+        }
+    }
+
+    async fn store_owner_lookup(&self, account: &Account, lookup: OwnerLookup) {
+        let credentials = account.credentials.with_owner_lookup(lookup);
+        if let Err(error) = Box::pin(self.replace_credentials(account, credentials)).await {
+            tracing::debug!(account = %account.id, %error, "failed to store whether an account's owner is missing; the next delivery tries again");
+        }
     }
 
     /// Stores the name with which the owner of a locally led account has given the source's password, if the source does not find them
@@ -255,7 +312,20 @@ impl Provisioner {
         if !names.contains(name) {
             names.push(name.clone());
         }
-        Ok(account.credentials.with_login_names(&account.address, &names))
+        let lookup = Box::pin(self.probe_owner_lookup(account)).await?;
+        let credentials = account.credentials.with_login_names(&account.address, &names);
+        Ok(credentials.with_owner_lookup(lookup))
+    }
+
+    /// Returns how the source finds an account's owner for mail. That can be tested only while it has them.
+    async fn probe_owner_lookup(&self, account: &Account) -> Result<OwnerLookup, StoreError> {
+        let query = IdentityQuery::for_mail(account.address.clone());
+        let by_address = self.ask_for_owner(&query, account).await?;
+        if by_address.is_some() || self.find_listed(&account.address).await?.is_some() {
+            Ok(OwnerLookup::ByAddress)
+        } else {
+            Ok(OwnerLookup::ByLoginName)
+        }
     }
 
     /// Returns whether a name is that of an account's owner. A source may know it only for logins, or deny it self-service.

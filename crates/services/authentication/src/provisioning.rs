@@ -370,7 +370,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// [`Rejection::NoSuchAddress`] if they were removed, and a temporary error if another user has their address now, or
-    /// their login name has another address.
+    /// their login name has another address or may have changed.
     pub fn check_owner(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
@@ -403,6 +403,7 @@ impl Provisioner {
         if profile.conflicts_with(account) && has_address(account, &profile.address) {
             return Err(report_other_owner(account));
         }
+        self.note_owner_found(account).await;
         if key.is_some() && profile.key == key {
             self.sync_address(account, &profile).await?;
         }

@@ -1,6 +1,7 @@
 //! slapd as sites run it: with locks, changing addresses, a second server and a self-signed certificate.
 
 use std::net::TcpListener;
+use std::time::Duration;
 
 use super::*;
 
@@ -131,6 +132,42 @@ fn account_is_tied_to_the_entry() {
     assert_eq!(messages_of(&server, "jdoe", "pen"), 2);
     let local = server.administer(&["account", "passwd", ACCOUNTS[0], "--from-source"], "");
     assert!(local.errors.contains("no identity source has"), "{local}");
+}
+
+#[test]
+fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
+    let directory = Directory::start();
+    let mut server = Server::start_with(directory.options().set("ldap", "filter", "\"(uid=%n)\""));
+    let rename = |from: &str, to: &str| {
+        directory.change_entry(from, &format!("modrdn\nnewrdn: uid={to}\ndeleteoldrdn: 1"));
+    };
+    let assert_reply = |server: &Server, code: &str| {
+        let reply = deliver(server, JOHN);
+        assert!(reply.starts_with(code), "{reply}");
+    };
+    assert_eq!(login(&server, "jdoe", "pencil"), "OK");
+    assert_reply(&server, "250");
+
+    rename("jdoe", "jroe");
+    assert_reply(&server, "451");
+    wait::until("the warning with the remedy", || {
+        let parts = ["deferred", "--from-source --login-name NAME", "account="];
+        server.has_logged(&parts).then_some(())
+    });
+    server.admin_ok(&["account", "passwd", JOHN, "--from-source", "--login-name", "jroe"]);
+    assert_reply(&server, "250");
+
+    rename("jroe", "jpoe");
+    assert_reply(&server, "451");
+    assert_eq!(messages_of(&server, "jpoe", "pencil"), 2);
+    assert_reply(&server, "250");
+
+    directory.change_entry("jpoe", "delete");
+    assert_reply(&server, "451");
+    server.stop();
+    server.set_clock_ahead(Duration::from_hours(8 * 24));
+    server.restart();
+    assert_reply(&server, "550");
 }
 
 #[test]

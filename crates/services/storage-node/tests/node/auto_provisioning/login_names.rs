@@ -1,5 +1,7 @@
 //! Accounts that follow a source under login names. Like a database, this source cannot list the names of an address.
 
+use std::time::Duration;
+
 use mailstore::Rejection;
 use mailstore::ports::SecretChange;
 
@@ -49,16 +51,38 @@ async fn mail_does_not_bounce_while_only_the_account_or_the_source_has_the_new_a
             assert_eq!(mail_for(&router, JOHN).await, Ok(()));
 
             source.name_user(FIRST, DEMO);
-            let unknown = Err(RecipientRefusal::Unknown);
             assert_eq!(
                 mail_for(&router, JOHN).await,
-                unknown,
-                "the name is somebody else's"
+                Err(RecipientRefusal::Temporary),
+                "the name is somebody else's, and the owner may have another"
             );
-            source.users.lock().clear();
-            assert_eq!(mail_for(&router, JOHN).await, unknown, "the user has left");
+            source.name_user(SECOND, JOHN);
+            login(&router, SECOND, PASSWORD).await.expect("a login");
+            assert_eq!(mail_for(&router, JOHN).await, Ok(()));
         };
         world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_absence_of_a_login_name_defers_mail_for_seven_days() {
+    let source = Arc::new(FakeSource::default());
+    source.name_user(FIRST, JOHN);
+    let world = world(1, &source).await;
+    let router = world.router();
+    let mail_after = async |days: u64| {
+        tokio::time::advance(Duration::from_hours(24 * days)).await;
+        world.with_maintenance(Box::pin(mail_for(&router, JOHN))).await
+    };
+    let first_login = Box::pin(login(&router, FIRST, PASSWORD));
+    world.with_maintenance(first_login).await.expect("a login");
+    for _ in 0..2 {
+        source.users.lock().clear();
+        assert_eq!(mail_after(8).await, Err(RecipientRefusal::Temporary));
+        assert_eq!(mail_after(6).await, Err(RecipientRefusal::Temporary));
+        assert_eq!(mail_after(2).await, Err(RecipientRefusal::Unknown));
+        source.name_user(FIRST, JOHN);
+        assert_eq!(mail_after(0).await, Ok(()));
     }
 }
 
@@ -122,7 +146,7 @@ async fn local_account_is_linked_only_under_a_login_name_of_its_address() {
         assert_eq!(stored_names(&router).await, [FIRST]);
         assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
         source.users.lock().clear();
-        assert_eq!(mail_for(&router, JOHN).await, Err(RecipientRefusal::Unknown));
+        assert_eq!(mail_for(&router, JOHN).await, Err(RecipientRefusal::Temporary));
     };
     world.with_maintenance(Box::pin(work)).await;
 }
