@@ -26,6 +26,7 @@ pub struct LeaderScan {
     store: AccountStore,
     group: GroupId,
     slots: Option<SlotSet>,
+    job: DiskJob,
     /// The accounts that are listed and not read yet.
     listed: VecDeque<AccountId>,
     /// The last account that was listed, and whether more may follow.
@@ -51,10 +52,17 @@ impl LeaderScan {
             store: store.clone(),
             group,
             slots: None,
+            job: DiskJob::LeaderScan,
             listed: accounts.into(),
             after: None,
             has_more: false,
         }
+    }
+
+    /// Paces the scan as part of another job, which leaves the share of a new leader's scan to the queued mail that waits for it.
+    #[must_use]
+    pub(crate) fn paced_as(self, job: DiskJob) -> Self {
+        Self { job, ..self }
     }
 
     /// Runs a query on the next accounts, or returns `None` at the end. It leaves out those that another group owns. Not cancel-safe.
@@ -65,7 +73,7 @@ impl LeaderScan {
         &mut self,
         query: impl Fn(&dyn ReadRows) -> T + Send + 'static,
     ) -> Result<Option<ScannedAccounts<T>>, StoreError> {
-        let pace = self.store.content_store().pacer().pace(DiskJob::LeaderScan);
+        let pace = self.store.content_store().pacer().pace(self.job);
         if self.listed.is_empty() {
             if !self.has_more {
                 return Ok(None);

@@ -23,12 +23,11 @@ use throttle::{DiskJob, DiskPace};
 
 use super::placement::{at_level, place};
 use super::{FEW_MESSAGES, Listed};
+use crate::leader_scan::LeaderScan;
 use crate::store::AccountStore;
 
 /// The pages of an account are filled and kept for this many days after its last use.
 const ACTIVE_DAYS: u16 = 90;
-/// The number of accounts that are listed at once.
-const LISTED_ACCOUNTS: usize = 256;
 /// The number of message records that one query reads.
 const LISTED_RECORDS: usize = 4096;
 /// The number of summaries that one step reads singly.
@@ -155,22 +154,17 @@ impl Fill {
             }))
         };
         let mut accounts = Vec::<(Care, AccountId)>::new();
-        let mut after = None;
-        loop {
-            let listed = replication.accounts(self.group, after, LISTED_ACCOUNTS).await?;
-            for &account in &listed {
-                match self.query(account, care_of).await {
-                    Ok(care) => accounts.extend(care.map(|care| (care, account))),
-                    Err(error) if is_not_here(&error) => {}
-                    Err(error) => *outcome = Err(error),
+        let mut scan = LeaderScan::of_group(&self.store, self.group, None).paced_as(DiskJob::Indexing);
+        while let Some(scanned) = scan.step(care_of).await? {
+            for (account, read) in scanned {
+                match read {
+                    Ok(Ok(care)) => accounts.extend(care.map(|care| (care, account))),
+                    Ok(Err(error)) | Err(error) => *outcome = Err(error),
                 }
             }
-            if listed.len() < LISTED_ACCOUNTS {
-                accounts.sort_unstable();
-                return Ok(accounts);
-            }
-            after = listed.last().copied();
         }
+        accounts.sort_unstable();
+        Ok(accounts)
     }
 
     async fn visit_account(&mut self, account: AccountId, care: Care) -> Result<(), StoreError> {
