@@ -78,8 +78,11 @@ impl Node {
     /// # Errors
     /// If rows cannot be read, or pages cannot be written.
     pub async fn fill_pages(&self, group: GroupId) -> Result<FillReport, StoreError> {
-        let report = self.store.fill_pages(group).await?;
-        self.store.measure_pages(group).await?;
+        let filled = self.store.fill_pages(group).await;
+        // A turn in which one account fails still changes the pages of the others.
+        let measured = self.store.measure_pages(group).await;
+        let report = filled?;
+        measured?;
         tracing::debug!(
             group = group.0,
             added = report.added,

@@ -77,6 +77,10 @@ impl PageId {
         [&self.account.0[..], &mailbox, &[self.level], &row].concat()
     }
 
+    fn account_in(anchor: &[u8]) -> Option<AccountId> {
+        anchor.first_chunk().copied().map(AccountId)
+    }
+
     fn anchor_id(self) -> blobstore::BlobId {
         blobstore::BlobId::of(&self.anchor())
     }

@@ -32,6 +32,8 @@ const ACTIVE_DAYS: u16 = 90;
 const LISTED_RECORDS: usize = 4096;
 /// The number of summaries that one step reads singly.
 const STEP_READS: usize = 8;
+/// If more accounts of a group fail, the fault is the node's, and no page is dropped. Telling their pages from others costs a read for each.
+const FAILED_ACCOUNTS_MAX: usize = 16;
 
 /// What a visit of a group has done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -72,6 +74,10 @@ struct Fill {
     pace: DiskPace,
     /// The pages that the mailboxes visited so far need.
     needed: Vec<PageId>,
+    /// The accounts whose visit has failed. It is unknown which pages they need, so all of theirs stay.
+    failed: BTreeSet<AccountId>,
+    /// The first of those failures.
+    outcome: Result<(), StoreError>,
     report: FillReport,
 }
 
@@ -79,7 +85,7 @@ impl AccountStore {
     /// Fills and prunes the pages of a group, under the pacer. Stops if the disk is short of space.
     ///
     /// # Errors
-    /// If rows cannot be read or pages cannot be written. The other accounts are then filled, but no page is dropped.
+    /// If rows cannot be read or pages cannot be written. An account that fails keeps its pages, and the others are still filled and pruned.
     pub fn fill_pages(&self, group: GroupId) -> BoxFuture<'static, Result<FillReport, StoreError>> {
         Box::pin(Fill::new(self, group).run())
     }
@@ -105,40 +111,51 @@ impl Fill {
             reader: reader.in_form(SummaryForm::Slim).without_caching(),
             pace: content.pacer().pace(DiskJob::Indexing),
             needed: Vec::new(),
+            failed: BTreeSet::new(),
+            outcome: Ok(()),
             report: FillReport::default(),
         }
     }
 
     async fn run(mut self) -> Result<FillReport, StoreError> {
         let began = self.store.steady_now();
-        let mut outcome = Ok(());
-        for (care, account) in self.accounts(&mut outcome).await? {
+        for (care, account) in self.accounts().await? {
             if !self.step(GroupPages::has_room).await? {
                 tracing::info!(
                     group = self.group.0,
                     "the disk is short of space; not filling pages"
                 );
-                return outcome.map(|()| self.report);
+                return self.outcome.map(|()| self.report);
             }
-            match self.visit_account(account, care).await {
-                Err(error) if is_not_here(&error) => {}
-                visited => outcome = outcome.and(visited),
+            if let Err(error) = self.visit_account(account, care).await {
+                self.skip_account(account, error);
             }
         }
-        outcome?;
-        let needed = std::mem::take(&mut self.needed);
-        let dropped = self.step(move |pages| pages.retain(&needed, began)).await??;
-        Ok(FillReport {
-            dropped,
-            ..self.report
-        })
+        if self.failed.len() <= FAILED_ACCOUNTS_MAX {
+            let needed = std::mem::take(&mut self.needed);
+            let failed = std::mem::take(&mut self.failed);
+            let dropped = self.step(move |pages| pages.retain(&needed, &failed, began));
+            self.report.dropped = dropped.await??;
+        }
+        self.outcome.map(|()| self.report)
     }
 
-    /// Lists the accounts that may be in use, the last used first. An unreadable one is left out, and noted in `outcome`.
-    async fn accounts(
-        &self,
-        outcome: &mut Result<(), StoreError>,
-    ) -> Result<Vec<(Care, AccountId)>, StoreError> {
+    /// Notes that an account has failed, unless it has only left the group.
+    fn skip_account(&mut self, account: AccountId, error: StoreError) {
+        if is_not_here(&error) {
+            return;
+        }
+        if self.failed.len() < FAILED_ACCOUNTS_MAX {
+            tracing::warn!(group = self.group.0, %account, %error, "failed to fill the pages of an account; keeping those that it has");
+        }
+        self.failed.insert(account);
+        if self.outcome.is_ok() {
+            self.outcome = Err(error);
+        }
+    }
+
+    /// Lists the accounts that may be in use, the last used first. An unreadable one is skipped.
+    async fn accounts(&mut self) -> Result<Vec<(Care, AccountId)>, StoreError> {
         let replication = self.store.replication();
         let now = self.store.steady_now();
         let active_since = now.before(Duration::from_hours(24) * u32::from(ACTIVE_DAYS));
@@ -159,7 +176,7 @@ impl Fill {
             for (account, read) in scanned {
                 match read {
                     Ok(Ok(care)) => accounts.extend(care.map(|care| (care, account))),
-                    Ok(Err(error)) | Err(error) => *outcome = Err(error),
+                    Ok(Err(error)) | Err(error) => self.skip_account(account, error),
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use blobstore::{Summary, UnixSeconds};
 use mailstore::time::Timestamp;
-use mailstore::{BlobId, GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
 
 use super::{PageId, page_group};
 use crate::stored_content::StoredContent;
@@ -55,20 +55,36 @@ impl GroupPages {
         content.store_page(self.group, &page.anchor(), entries)
     }
 
-    /// Drops all pages but these and those written since a time, and returns how many.
+    /// Drops all pages but these, those of the `spared` accounts and those written since a time, and returns how many.
     ///
     /// # Errors
     /// Disk errors.
-    pub fn retain(&self, pages: &[PageId], written_since: Timestamp) -> Result<u64, StoreError> {
+    pub fn retain(
+        &self,
+        pages: &[PageId],
+        spared: &BTreeSet<AccountId>,
+        written_since: Timestamp,
+    ) -> Result<u64, StoreError> {
         let anchors: BTreeSet<_> = pages.iter().map(|page| page.anchor_id()).collect();
         let swept = self.content.inner.store.sweep(
             page_group(self.group),
-            &|anchor| anchors.contains(anchor),
+            &|anchor| anchors.contains(anchor) || self.may_belong_to(anchor, spared),
             UnixSeconds(written_since.seconds()),
         );
         swept
             .map(|report| report.removed)
             .map_err(|error| self.content.change_error(&error))
+    }
+
+    /// Returns whether an anchor spells one of these accounts, or cannot be read to rule that out.
+    fn may_belong_to(&self, anchor: &blobstore::BlobId, accounts: &BTreeSet<AccountId>) -> bool {
+        if accounts.is_empty() {
+            return false;
+        }
+        let store = &self.content.inner.store;
+        let spelled = store.read(page_group(self.group), anchor, 0..u64::MAX);
+        let owner = spelled.ok().and_then(|spelled| PageId::account_in(&spelled));
+        owner.is_none_or(|owner| accounts.contains(&owner))
     }
 
     /// Adds up the size of the pages from the index, for [`StoredContent::page_bytes`].

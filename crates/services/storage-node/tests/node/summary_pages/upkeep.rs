@@ -1,11 +1,13 @@
 //! What the sweep and the fill job do to pages.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use disk::{Disk, DiskPath};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, Uid, UidSet};
 use replicas::{Content, ReadKind, ReferencedBlobs};
+use sim_kv::{Effect, Fault, Operation};
 use simulation::{World, WorldOptions};
 
 use super::{
@@ -107,6 +109,38 @@ async fn pages_follow_moved_mail_and_end_with_their_mailbox() {
     client.ok("DELETE Other").await;
     world.skip(DAY);
     assert_eq!(fill(&world).await, (0, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_account_keeps_its_pages_while_others_are_pruned() {
+    let mut left_to_do = BTreeSet::new();
+    // Each read of the job fails in turn.
+    for skip in 0..32 {
+        let world = world_with(1, numbered(64)).await;
+        let added = world.add_account("idle@example.org", PASSWORD).await;
+        added.expect("an account");
+        let mut client = in_inbox(&world).await;
+        client.ok("CREATE Other").await;
+        client.ok("MOVE 1:40 Other").await;
+        assert_eq!(fill(&world).await, (64, 0));
+        client.ok("DELETE Other").await;
+        world.skip(DAY);
+
+        let running = world.first_running();
+        running.tables.push(Fault {
+            skip,
+            operation: Some(Operation::View),
+            shard: None,
+            effect: Effect::Fail,
+        });
+        if running.node.fill_pages(GROUP).await.is_err() {
+            left_to_do.insert(fill(&world).await);
+        } else if running.tables.remaining() > 0 {
+            break;
+        }
+    }
+    // INBOX never loses its page. That of the deleted mailbox is dropped at once if the idle account has failed, and else by the next turn.
+    assert_eq!(left_to_do, BTreeSet::from([(0, 0), (0, 1)]));
 }
 
 #[tokio::test(start_paused = true)]
