@@ -3,6 +3,7 @@
 //! Each server has a file system of its own, and is restarted and evicted from the kernel's cache before each row.
 
 mod living;
+mod new_leader;
 mod site;
 pub(super) mod visits;
 
@@ -88,6 +89,11 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
             measure_site(&mut site, options, Report(report))
         };
         measured.map_err(|error| error.to_string())?;
+        drop(site);
+        if options.days > 0 && name != "dovecot" {
+            new_leader::measure(program, name, options.messages, Report(report))
+                .map_err(|error| error.to_string())?;
+        }
     }
     Ok(())
 }

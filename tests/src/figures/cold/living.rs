@@ -13,6 +13,7 @@ use super::{MIX, Options, SENDERS};
 use crate::comparison::variant::account;
 use crate::disk::Counts;
 use crate::figures::checks::{self, Report};
+use crate::server::Access;
 use crate::{lmtp, log};
 
 /// The accounts, by what their users do.
@@ -54,7 +55,7 @@ pub(super) fn measure(site: &mut Site, options: &Options, report: Report<'_>) ->
             "under 1 kB",
         );
     }
-    // No client has listed this mail here, which is also what a new leader finds.
+    // No client has listed this mail.
     for (name, visit, account) in [
         ("a first header search", Visit::Search, SEARCHES),
         ("webmail's first visit", Visit::FirstPage, LISTS),
@@ -88,22 +89,23 @@ pub(super) fn measure(site: &mut Site, options: &Options, report: Report<'_>) ->
 
 /// Delivers to all accounts in turn. Their users have been here before, from which Dovecot has learnt what to cache.
 fn fill(site: &Site, messages: usize) -> io::Result<()> {
-    deliver(site, 0..ACCOUNTS, |number| number)?;
+    deliver(site.access(), 0..ACCOUNTS, |number| number)?;
     for account in 0..ACCOUNTS {
         Visit::FirstPage.run(site, account)?;
         Visit::Search.run(site, account)?;
     }
-    deliver(site, ACCOUNTS..ACCOUNTS * messages, |number| number % ACCOUNTS)
+    deliver(site.access(), ACCOUNTS..ACCOUNTS * messages, |number| {
+        number % ACCOUNTS
+    })
 }
 
-fn deliver(
-    site: &Site,
+pub(super) fn deliver(
+    access: &Access,
     numbers: std::ops::Range<usize>,
     recipient: impl Fn(usize) -> usize + Sync,
 ) -> io::Result<()> {
-    let address = site.access().lmtp;
     let sent = checks::open_loop(&[Instant::now(); SENDERS], |sender, _| {
-        let mut session = lmtp::Session::connect(address)?;
+        let mut session = lmtp::Session::connect(access.lmtp)?;
         let mut own = numbers.clone().skip(sender).step_by(SENDERS);
         own.try_for_each(|number| {
             let recipient = recipient(number);
@@ -159,7 +161,7 @@ fn sort_moved(site: &Site, folder: &str) -> io::Result<()> {
 /// Lets mail arrive, the user visit and delete new and old mail, and the night pass. Returns the night's reads.
 fn live_day(site: &mut Site, day: u32, messages: usize, report: Report<'_>) -> io::Result<u64> {
     let first = ACCOUNTS * messages + day as usize * DAILY_ARRIVALS;
-    deliver(site, first..first + DAILY_ARRIVALS, |_| VISITS_DAILY)?;
+    deliver(site.access(), first..first + DAILY_ARRIVALS, |_| VISITS_DAILY)?;
     let name = format!("day {day}: webmail after {DAILY_ARRIVALS} arrivals");
     row(site, &name, report, |site| {
         Visit::FirstPage.run(site, VISITS_DAILY)
@@ -220,6 +222,6 @@ fn row(
     Ok(counts)
 }
 
-fn reads(counts: &Counts) -> String {
+pub(super) fn reads(counts: &Counts) -> String {
     format!("{} ({} KiB)", counts.reads, counts.read_bytes / 1024)
 }

@@ -77,8 +77,8 @@ impl Site {
     }
 
     fn start(server: impl FnOnce(&Path, SocketAddr) -> Running) -> Self {
-        let (disk, jmap) = (Disk::make(FileSystem::Ext4, DISK_MIB), free_address());
-        disk.limit_read_ahead();
+        let disk = make_disk();
+        let jmap = free_address();
         Self {
             server: server(disk.path(), jmap),
             limit: None,
@@ -129,7 +129,7 @@ impl Site {
                 server.pid()
             }
         };
-        self.evict()?;
+        evict_when_quiet(&self.disk)?;
         self.limit = None;
         if let Some(reads) = reads_max {
             let limit = Cgroup::with_reads(&self.disk.device(), reads).map_err(io::Error::other)?;
@@ -146,12 +146,8 @@ impl Site {
         server.stop();
         server.set_clock_ahead(Duration::from_hours(25) * day);
         server.restart();
-        self.evict()?;
-        let night = |site: &Self| {
-            wait::pass(JOB_DELAY);
-            site.await_quiet();
-        };
-        Ok(self.count(night).1)
+        evict_when_quiet(&self.disk)?;
+        Ok(self.count(|site| await_night(&site.disk)).1)
     }
 
     /// Returns the size of Facteur's pages of summaries, as it was measured in the last night.
@@ -162,20 +158,32 @@ impl Site {
         }
     }
 
-    fn evict(&self) -> io::Result<()> {
-        syncfs(File::open(self.disk.path())?)?;
-        evict(self.disk.path())?;
-        // The checks after a start are not the cost of a visit.
-        self.await_quiet();
-        evict(self.disk.path())
-    }
-
-    fn await_quiet(&self) {
-        while self.count(|_| wait::pass(QUIET_TIME)).1.reads > 0 {}
-    }
-
     /// Returns the result of `work`, and the operations that the disk has done meanwhile.
     pub(super) fn count<T>(&self, work: impl FnOnce(&Self) -> T) -> (T, Counts) {
         self.disk.count(|| work(self))
     }
+}
+
+pub(super) fn make_disk() -> Disk {
+    let disk = Disk::make(FileSystem::Ext4, DISK_MIB);
+    disk.limit_read_ahead();
+    disk
+}
+
+pub(super) fn evict_when_quiet(disk: &Disk) -> io::Result<()> {
+    syncfs(File::open(disk.path())?)?;
+    evict(disk.path())?;
+    // The checks after a start are not the cost of a visit.
+    await_quiet(disk);
+    evict(disk.path())
+}
+
+/// Waits until the servers that have just started on the disk have done the background work that is due.
+pub(super) fn await_night(disk: &Disk) {
+    wait::pass(JOB_DELAY);
+    await_quiet(disk);
+}
+
+fn await_quiet(disk: &Disk) {
+    while disk.count(|| wait::pass(QUIET_TIME)).1.reads > 0 {}
 }

@@ -13,6 +13,7 @@ use crate::jmap::Jmap;
 use crate::{Imap, lmtp, mail};
 
 pub(super) const SORT: &str = "UID SORT (REVERSE DATE) UTF-8 ALL";
+pub(super) const HEADER_SEARCH: &str = "UID SEARCH OR SUBJECT invoice FROM invoice";
 const LISTED_MESSAGES: u64 = 50;
 
 /// One session of a user.
@@ -47,7 +48,7 @@ impl Visit {
                 .deliver(&account(number), &message(rand::random())),
             Self::Check => in_inbox("UID FETCH 1:* (FLAGS)"),
             Self::FirstPage => first_page(site, number),
-            Self::Search => in_inbox("UID SEARCH OR SUBJECT invoice FROM invoice"),
+            Self::Search => in_inbox(HEADER_SEARCH),
             Self::Read => in_inbox("FETCH 20 (BODYSTRUCTURE BODY.PEEK[])"),
             Self::Download => in_inbox("UID FETCH 1:* (BODY.PEEK[])"),
             Self::Jmap => jmap_view(site, number),
