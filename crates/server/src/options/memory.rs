@@ -34,6 +34,9 @@ const VIEW_MESSAGES_MIN: u64 = 10_000;
 const HASH_THREADS_MIN: u64 = 2;
 const LOGINS_MIN: u64 = 10_000;
 
+/// An account uses one extractor at a time, so a second one keeps its slow documents from delaying other accounts.
+const EXTRACTORS_MIN: u64 = 2;
+
 /// The log cache of 128 replicas.
 const LOG_CACHE_BYTES_MAX: u64 = 64 * MIB;
 
@@ -162,9 +165,15 @@ impl MemoryBudget {
     /// Returns why the process cannot work within the budget.
     pub fn problem(&self) -> Option<String> {
         (self.bytes.bytes() < self.minimum).then(|| {
+            let alternative = if self.extractors > 0 {
+                let bytes = ByteSize::new(u64::from(self.extractors) * EXTRACTION_BYTES);
+                format!(", or disable `storage.attachment_search`, which takes {bytes} of that minimum")
+            } else {
+                String::new()
+            };
             format!(
                 "settings: `server.memory_budget_bytes`: the budget of {} ({}) is below the minimum of {} for these \
-                 roles and this table engine; give the process more memory",
+                 roles and this table engine; give the process more memory{alternative}",
                 self.bytes,
                 self.source,
                 ByteSize::new(self.minimum)
@@ -263,9 +272,11 @@ fn hash_threads(settings: &Settings, budget_bytes: u64, cpus: u64) -> u32 {
         .unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
 }
 
-/// They get at most a quarter of the budget and half of the CPUs, but two even on a small machine, so that one account cannot hold up the others.
+/// Beyond the minimum, extractors get at most a quarter of the budget and half of the CPUs.
 fn extractors(budget_bytes: u64, cpus: u64) -> u64 {
-    (budget_bytes / 4 / EXTRACTION_BYTES).clamp(1, (cpus / 2).max(2))
+    (budget_bytes / 4 / EXTRACTION_BYTES)
+        .min(cpus / 2)
+        .max(EXTRACTORS_MIN)
 }
 
 /// The replicas of a node share this, however many it has.
@@ -354,18 +365,37 @@ mod tests {
     }
 
     #[test]
-    fn extractors_have_their_memory_set_aside() {
+    fn at_least_two_extractors_have_their_memory_set_aside() {
         let enabled = [("storage.attachment_search", "true"), ("storage.engine", "fjall")];
-        for (cpus, limit_mib, extractors) in [(2, 440, 1), (2, 1536, 2), (2, 8192, 2), (16, 8192, 8)] {
+        for (cpus, limit_mib, extractors) in [
+            (1, 632, 2),
+            (2, 1024, 2),
+            (16, 1024, 2),
+            (2, 8192, 2),
+            (16, 8192, 8),
+        ] {
             let budget = budget_on(cpus, "storage", limit_mib, &enabled);
             assert_eq!(
                 (budget.extractors, budget.problem(), budget.warnings()),
                 (extractors, None, vec![])
             );
         }
-        assert!(budget("storage", 439, &enabled).problem().is_some());
         assert_eq!(budget("proxy", 1024, &enabled).extractors, 0);
         assert_eq!(budget("storage", 1024, &[]).extractors, 0);
+    }
+
+    #[test]
+    fn attachment_search_is_refused_without_memory_for_two_extractors() {
+        let enabled = [("storage.attachment_search", "true"), ("storage.engine", "fjall")];
+        for (roles, minimum) in [("storage", 632), (STANDALONE, 656)] {
+            let problem = budget(roles, minimum - 1, &enabled).problem().expect("refused");
+            assert!(problem.contains(&format!("minimum of {minimum}MiB")), "{problem}");
+            assert!(
+                problem.contains("`storage.attachment_search`, which takes 384MiB"),
+                "{problem}"
+            );
+            assert_eq!(budget(roles, minimum, &enabled).problem(), None);
+        }
     }
 
     #[test]

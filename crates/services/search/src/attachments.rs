@@ -83,7 +83,7 @@ pub enum ExtractorError {
 pub struct AttachmentOptions {
     /// Reads the documents.
     pub extractor: Arc<dyn TextExtractor>,
-    /// Maximum number of documents that are read at once.
+    /// Maximum number of documents that are read at once. An account reads one at a time, so with two or more it cannot delay the others.
     pub concurrency: usize,
 }
 

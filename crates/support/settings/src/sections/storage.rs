@@ -32,7 +32,7 @@ section! {
         /// mail will soon need.
         full_text_index: bool = "true";
         /// Whether text searches also find words in attached PDF, Word, Excel, PowerPoint and OpenDocument files. It takes at least
-        /// 192MiB of `server.memory_budget_bytes`, and changing it rebuilds the full-text indexes.
+        /// 384MiB of `server.memory_budget_bytes`, and changing it rebuilds the full-text indexes.
         attachment_search: bool = "false";
         /// Size of a write-ahead log segment.
         wal_segment_bytes: ByteSize = "64MiB" in "1MiB" to "4GiB";
