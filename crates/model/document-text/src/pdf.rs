@@ -5,6 +5,7 @@
 
 mod font;
 mod matrix;
+mod numbers;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -42,7 +43,7 @@ pub(crate) fn read(file: &[u8], text: &mut Text) -> Result<(), Error> {
         }
         let resources = resources_of(&document, document.get_dictionary(id)?);
         reader.last_glyph_end = None;
-        reader.run(&document.get_page_content(id), resources, State::default(), 0);
+        reader.run(document.get_page_content(id), resources, State::default(), 0);
         // The values of a form's fields.
         for annotation in document.get_page_annotations(id).unwrap_or_default() {
             if let Some(Object::Stream(appearance)) = lookup(&document, annotation, &[b"AP", b"N"]) {
@@ -131,10 +132,11 @@ impl State<'_> {
 }
 
 impl<'a> Reader<'a> {
-    /// Runs a content stream up to its first syntax error. `owner` has its resources.
-    fn run(&mut self, content: &[u8], owner: &'a Dictionary, mut state: State<'a>, depth: usize) {
+    /// Runs a content stream up to its first syntax error other than a malformed number. `owner` has its resources.
+    fn run(&mut self, mut content: Vec<u8>, owner: &'a Dictionary, mut state: State<'a>, depth: usize) {
+        numbers::zero_malformed(&mut content);
         let mut saved = Vec::new();
-        for Operation { operator, operands } in Content::decode_iter(content).map_while(Result::ok) {
+        for Operation { operator, operands } in Content::decode_iter(&content).map_while(Result::ok) {
             if self.text.is_full() {
                 return;
             }
@@ -210,7 +212,7 @@ impl<'a> Reader<'a> {
         } else {
             caller
         };
-        self.run(&form.get_plain_content().unwrap_or_default(), owner, state, depth);
+        self.run(form.get_plain_content().unwrap_or_default(), owner, state, depth);
     }
 
     fn font(&mut self, dictionary: &'a Dictionary) -> Rc<Font<'a>> {

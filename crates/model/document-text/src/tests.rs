@@ -56,6 +56,25 @@ fn pdf_words_that_wrap_at_a_hyphen_are_found_whole() {
 }
 
 #[test]
+fn pdf_text_is_found_after_a_malformed_number() {
+    for number in ["--5", "-", ".", "1.2.", "99999999999999999999"] {
+        let content = format!("BT /F 10 Tf (one) Tj {number} -20 Td [{number} (two)] TJ ET");
+        assert_eq!(text_of(&pdf_page(&content, "", &[])), "one two", "{number}");
+    }
+}
+
+#[test]
+fn pdf_strings_that_look_like_malformed_numbers_are_kept() {
+    for (string, expected) in [
+        (r"(a \) --5 (b) 1.2. c)", "a ) --5 (b) 1.2. c"),
+        ("<3132333435363738393031>", "12345678901"),
+    ] {
+        let content = format!("BT /F 10 Tf {string} Tj ET");
+        assert_eq!(text_of(&pdf_page(&content, "", &[])), expected);
+    }
+}
+
+#[test]
 fn pdf_text_is_found_in_forms_and_composite_fonts() {
     let font = "<< /Type /Font /Subtype /Type0 /Encoding /Identity-H /ToUnicode 6 0 R \
                 /DescendantFonts [<< /W [1 [600] 2 3 400] >>] >>";
