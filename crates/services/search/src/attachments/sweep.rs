@@ -5,21 +5,17 @@
 
 use std::collections::BTreeSet;
 
-use account_store::AccountStore;
-use consensus::CallCost;
+use account_store::{AccountStore, LeaderScan};
 use futures::future::BoxFuture;
-use mailstore::command::Subject;
-use mailstore::{GroupId, Rejection, StoreError};
+use mailstore::{BlobId, GroupId, StoreError};
 use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
 use replicas::ExtractId;
-use throttle::DiskJob;
 
 use crate::service::SearchService;
 
 /// Number of extracts that are compared with the rows at once. The rows of a group that has more are read several times.
 const RANGE_EXTRACTS: usize = 250_000;
-/// Number of accounts that are listed at a time.
-const PAGE_ACCOUNTS: usize = 256;
 
 impl SearchService {
     /// Removes the extracts of a group whose messages no row names, or all of them if attachments are not searched.
@@ -59,34 +55,25 @@ async fn without_named(
     group: GroupId,
     mut extracts: BTreeSet<ExtractId>,
 ) -> Result<BTreeSet<ExtractId>, StoreError> {
-    let pace = store.content_store().pacer().pace(DiskJob::Indexing);
-    let mut after = None;
-    loop {
-        let accounts = store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
-        if accounts.is_empty() || extracts.is_empty() {
-            return Ok(extracts);
-        }
-        after = accounts.last().copied();
-        for account in accounts {
-            let bodies = store.query_local(CallCost::Long, group, Subject::Account(account), |rows| {
-                let mut bodies = Vec::new();
-                read::live_blobs(rows, &mut |body| bodies.push(body))?;
-                Ok(bodies)
-            });
-            let bodies = match pace.query(bodies).await {
-                // The account has left the group.
-                Err(StoreError::Rejected(Rejection::NoSuchAccount) | StoreError::WrongGroup { .. }) => {
-                    continue;
-                }
-                bodies => bodies?,
-            };
-            let subtract = move || {
-                for body in bodies {
+    let mut scan = LeaderScan::of_group(store, group, None);
+    while !extracts.is_empty()
+        && let Some(scanned) = scan.step(bodies_of).await?
+    {
+        let subtract = move || -> Result<BTreeSet<ExtractId>, StoreError> {
+            for (_, bodies) in scanned {
+                for body in bodies?? {
                     extracts.remove(&ExtractId::of(body));
                 }
-                extracts
-            };
-            extracts = store.content_pool().run(subtract).await?;
-        }
+            }
+            Ok(extracts)
+        };
+        extracts = store.content_pool().run(subtract).await??;
     }
+    Ok(extracts)
+}
+
+fn bodies_of(rows: &dyn ReadRows) -> Result<Vec<BlobId>, StoreError> {
+    let mut bodies = Vec::new();
+    read::live_blobs(rows, &mut |body| bodies.push(body))?;
+    Ok(bodies)
 }
