@@ -1,4 +1,4 @@
-//! Auto-expunges Trash and Junk, and purges deleted mail and history past their retention.
+//! Auto-expunges Trash and Junk, and purges deleted mail, the records of expunged messages and history past their retention.
 //!
 //! Once a day a node slowly scans the accounts of the groups that it leads, reading one row for most accounts and a few
 //! more for those with such mailboxes. A message can therefore outlive its retention by a day.
@@ -33,6 +33,8 @@ const SCHEDULE: Schedule = Schedule::new(JobName::Expiry, Duration::from_mins(2)
 pub(crate) const PAGE_ACCOUNTS: usize = 256;
 /// Pause between pages. A million accounts take a few minutes.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of entries that prune an account's records of expunged messages in one scan. It suffices for all that an account can have.
+const PRUNING_ENTRIES_MAX: usize = 2048;
 
 /// Retention periods for Trash and Junk; `None` keeps messages indefinitely.
 #[derive(Clone, Copy, Debug, Default)]
@@ -168,7 +170,33 @@ impl Node {
             totals.expired += removed;
         }
         totals.deleted_bytes += self.expire_deleted(group, &subject).await?;
+        self.prune_expunged(group, &subject).await?;
         self.expire_history(group, subject).await
+    }
+
+    /// Prunes the records of expunged messages, which are kept briefly for open sessions and keep bodies and extracts from being swept.
+    /// Every entry of an account prunes some, but an idle account has no entries.
+    async fn prune_expunged(&self, group: GroupId, subject: &Subject) -> Result<(), StoreError> {
+        // No entry prunes while the clock is doubted.
+        let is_clock_doubted = self.store.environment().clock_doubt().is_some();
+        if is_clock_doubted || self.store.feature_level() < FeatureLevel::SUPPORT_TOOLS {
+            return Ok(());
+        }
+        let now = self.store.environment().expiry_now();
+        for _ in 0..PRUNING_ENTRIES_MAX {
+            let is_due = self
+                .store
+                .query_local(CallCost::Short, group, subject.clone(), move |rows| {
+                    Ok(read::has_stale_expunged(rows, now)?)
+                });
+            if !is_due.await? {
+                break;
+            }
+            // This command changes nothing else that is not due.
+            let prune = Command::Account(AccountCommand::Support(SupportCommand::PruneHistory));
+            self.store.propose_for(subject.clone(), None, prune).await?;
+        }
+        Ok(())
     }
 
     /// Prunes the history of an account that no entry has pruned, or erases it if it is switched off.

@@ -282,6 +282,28 @@ async fn extracts_outlast_offloading_but_not_their_mail() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn expunged_mail_of_an_idle_account_loses_its_body_and_extract() {
+    for retention in [None, Some(DAY)] {
+        let site = Site::new(|options| options.node.undelete.retention = retention).await;
+        site.append(DEMO, &["apple"]).await;
+        assert_eq!(site.search(DEMO, "BODY apple").await, "1");
+        let mut client = site.client(DEMO).await;
+        client.ok("STORE 1 +FLAGS (\\Deleted)").await;
+        client.ok("EXPUNGE").await;
+        drop(client);
+        let node = &site.world.first_running().node;
+        // Sessions may still read a message that has just been removed.
+        assert_eq!(node.expire_messages().await, Ok(0));
+        assert_eq!(site.extracts_after_sweep().await, 1, "{retention:?}");
+
+        site.world.skip(2 * DAY);
+        assert_eq!(node.expire_messages().await, Ok(0));
+        assert_eq!(node.reconcile_content().await.removed, 1, "{retention:?}");
+        assert_eq!(site.extracts_after_sweep().await, 0, "{retention:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn extracts_are_ignored_and_erased_once_the_setting_is_off() {
     let mut site = Site::new(|_| {}).await;
     site.append(DEMO, &["apple"]).await;
