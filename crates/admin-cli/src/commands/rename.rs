@@ -39,12 +39,21 @@ pub(super) async fn run(
     service
         .account_rename(account, address.clone(), arguments.keep_aliases)
         .await?;
-    if let Some(before) = before.filter(|old| DomainName::of(&old.account.address) != DomainName::of(address))
-    {
-        for warning in effects_of_new_domain(&before, address, service).await {
-            // A failure to print a warning does not fail the command.
-            let _ = writeln!(console.errors, "facteur: warning: {warning}");
+    let mut warnings = Vec::new();
+    if let Some(before) = before.filter(|before| before.account.address != *address) {
+        let former = &before.account.address;
+        if DomainName::of(former) != DomainName::of(address) {
+            warnings = effects_of_new_domain(&before, address, service).await;
         }
+        if before.is_from_source {
+            warnings.push(format!(
+                "if the identity source still has {former} for this user, change it there; until then they cannot log in"
+            ));
+        }
+    }
+    for warning in warnings {
+        // A failure to print a warning does not fail the command.
+        let _ = writeln!(console.errors, "facteur: warning: {warning}");
     }
     confirm(
         format,

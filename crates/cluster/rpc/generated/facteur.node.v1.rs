@@ -635,6 +635,9 @@ pub struct SourceValuesResponse {
     pub quota_bytes: ::core::option::Option<u64>,
     #[prost(bool, tag = "3")]
     pub has_user: bool,
+    /// Whether the owner's next login or message could create another account at the address, if this one were renamed.
+    #[prost(bool, tag = "4")]
+    pub could_refill_address: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainMembersRequest {

@@ -36,8 +36,8 @@ mod webhook;
 
 pub(crate) use account::aliases;
 pub use account::{
-    account, account_info, address_record, applied_index, body_keys, changed_at, check_append, is_active,
-    needs_renumbering, next_mailbox_id, quota, quota_warning,
+    account, account_info, address_changed_at, address_record, applied_index, body_keys, changed_at,
+    check_append, is_active, needs_renumbering, next_mailbox_id, quota, quota_warning,
 };
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};

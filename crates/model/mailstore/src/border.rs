@@ -143,6 +143,8 @@ pub struct SourceValues {
     pub address: Option<Address>,
     /// The storage quota in bytes; zero for no limit.
     pub quota_bytes: Option<u64>,
+    /// Whether the owner's next login or message could create another account at the address, if this one were renamed.
+    pub could_refill_address: bool,
 }
 
 /// Why a change would cross a border.

@@ -3,8 +3,9 @@
 //! An account and its address records live in different groups, so adding or renaming an account or adding an alias is
 //! not atomic. After an interruption the account is the source of truth for its addresses.
 //!
-//! A reserved address belongs to an unfinished `account add`, or is a source key. A rename activates the new address first and
-//! releases the old one last, so both reach the account in between.
+//! A reserved address belongs to an unfinished `account add`, is a source key, or stands for a
+//! [vacated address](crate::vacated_addresses). A rename activates the new address first and releases the old one last, so both reach
+//! the account in between.
 
 use std::ops::ControlFlow;
 use std::time::Duration;

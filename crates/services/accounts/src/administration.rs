@@ -32,7 +32,7 @@ use mailstore::{AccountId, GroupId, Rejection, Reply, StoreError};
 use zeroize::Zeroizing;
 
 use crate::AccountRouter;
-use crate::addresses::{addresses_of, check_new_address};
+use crate::addresses::{addresses_of, check_new_address, is_removed};
 use crate::creation::{Access, Creation};
 
 impl AccountRouter {
@@ -121,6 +121,10 @@ impl Administration for AccountRouter {
         let set_by_source = source.address.or(current);
         if set_by_source.is_some_and(|set| !Address::candidates(address.as_str()).contains(&set)) {
             return Err(BorderError::SetBySource.into());
+        }
+        if source.could_refill_address && address != before.account.address && !is_removed(&before.account) {
+            self.note_vacancy(&before.account.address, before.account.id)
+                .await?;
         }
         self.rename(selector, before, address).await
     }

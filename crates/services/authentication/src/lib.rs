@@ -16,6 +16,7 @@ mod provisioning;
 mod sessions;
 mod shared_addresses;
 mod source_login;
+mod vacated_address;
 
 pub use authenticator::{Authenticator, LoginOptions};
 pub use login::count_failed_login;

@@ -18,6 +18,8 @@ use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 use topology::FeatureLevel;
 
+use crate::vacated_address::Evidence;
+
 /// The error when an account cannot take its user's new address. It is temporary: an operator has to remove the cause.
 const NOT_RENAMED: StoreError =
     StoreError::limit("the account cannot take its address from the identity source");
@@ -88,8 +90,12 @@ impl Provisioner {
     /// Returns the address record of a user from an identity source, creating the account if needed.
     ///
     /// # Errors
-    /// If the source or storage is unavailable.
-    pub(crate) async fn provision(&self, profile: UserProfile) -> Result<AddressRecord, StoreError> {
+    /// If the source or storage is unavailable, and [`ReachedLimit::OtherOwner`] if an operator has to decide whose the address is.
+    pub(crate) async fn provision(
+        &self,
+        profile: UserProfile,
+        evidence: Evidence,
+    ) -> Result<AddressRecord, StoreError> {
         let router = self.store.router()?;
         if let Some(key) = &profile.key
             && let Some(info) = Box::pin(router.account_with_key(key)).await?
@@ -106,6 +112,7 @@ impl Provisioner {
             Box::pin(self.check_holder(&record, &profile)).await?;
             return Ok(record);
         }
+        Box::pin(self.check_not_vacated(&profile.address, evidence)).await?;
         // Deliveries look the user up by this address. If the source cannot find them by it, all their mail would be
         // rejected, until the account has learnt their login name.
         let found = self.find_recipient(&profile.address, None).await?;
@@ -169,8 +176,11 @@ impl Provisioner {
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
     ///
     /// # Errors
-    /// If storage is unavailable, and [`ReachedLimit::OtherOwner`] if the address is an alias.
+    /// If storage is unavailable, and [`ReachedLimit::OtherOwner`] if the address is an alias, or a rename has vacated it.
     pub(crate) async fn provision_by_token(&self, address: Address) -> Result<AddressRecord, StoreError> {
+        if self.store.router()?.record_in_use(&address).await?.is_none() {
+            Box::pin(self.check_not_vacated(&address, Evidence::MayBeStale)).await?;
+        }
         self.account_for(UserProfile::new(address), Credentials::default())
             .await
     }
@@ -350,12 +360,16 @@ impl Provisioner {
     pub async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
         let account = self.store.read_account(account, tables::account).await?;
         if !sasl::are_at_source(&account.credentials) {
-            return Ok(SourceValues::default());
+            return Ok(SourceValues {
+                could_refill_address: Box::pin(self.could_refill_address(&account)).await,
+                ..SourceValues::default()
+            });
         }
         let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
         let own = found.filter(|profile| !profile.conflicts_with(&account));
         Ok(own.map_or_else(SourceValues::default, |profile| SourceValues {
             has_user: true,
+            could_refill_address: has_address(&account, &profile.address),
             quota_bytes: profile.quota_bytes,
             // Only the key leads back to a renamed account.
             address: profile
@@ -449,7 +463,7 @@ impl Provisioner {
             };
             let wanted = Address::candidates(profile.address.as_str());
             let is_tied = profile.key.is_some();
-            let record = self.provision(profile).await?;
+            let record = self.provision(profile, Evidence::MayBeStale).await?;
             if !is_tied || wanted.contains(&record.address) {
                 return Ok(Some(record));
             }

@@ -219,6 +219,70 @@ fn mariadb_columns_of_any_type_and_character_set_work() {
 }
 
 #[test]
+fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database() {
+    const RENAMED: &str = "ann.berg@example.org";
+    const SECRET: &str = "Hello world!";
+    let mut database = MariaDb::start();
+    database.server.stop();
+    database
+        .server
+        .reconfigure(|options| options.set("identity", "mail_ttl", "\"1h\""));
+    database.server.restart();
+    let server = &database.server;
+    let only_user = |user: &str| {
+        database.reset(&format!(
+            "CREATE TABLE mailbox SELECT '{user}' username, '{HASH}' password"
+        ));
+    };
+    let assert_reply = |recipient: &str, code: &str| {
+        let reply = deliver(server, recipient);
+        assert!(reply.starts_with(code), "{recipient}: {reply}");
+    };
+    only_user(ANN);
+    assert_reply(ANN, "250");
+
+    let renamed = server.administer(&["account", "rename", ANN, RENAMED], "");
+    assert!(
+        renamed.status.success() && renamed.errors.contains("change it there"),
+        "{renamed}"
+    );
+    assert_reply(ANN, "451");
+    assert_eq!(login(server, ANN, SECRET), "UNAVAILABLE");
+    wait::until("the warning with the remedy", || {
+        let parts = ["former address", "facteur account add ADDRESS", "account="];
+        server.has_logged(&parts).then_some(())
+    });
+
+    only_user(RENAMED);
+    assert_eq!(messages_of(server, RENAMED, SECRET), 1);
+    assert_eq!(login(server, ANN, SECRET), "AUTHENTICATIONFAILED");
+    // The node still has its lookup of the former address.
+    assert_reply(ANN, "451");
+    assert!(!server.administer(&["account", "show", ANN], "").status.success());
+}
+
+#[test]
+fn new_login_name_defers_mail_if_the_query_finds_no_address() {
+    let mut database = MariaDb::start();
+    let query = "\"SELECT email AS user, password FROM mailbox WHERE login = '%n'\"";
+    database.server.stop();
+    database
+        .server
+        .reconfigure(|options| options.set("sql", "query", query));
+    database.server.restart();
+    let server = &database.server;
+    for name in ["web12p1", "web13p1"] {
+        database.reset(&format!(
+            "CREATE TABLE mailbox SELECT '{name}' login, '{ANN}' email, '{HASH}' password"
+        ));
+        assert_eq!(login(server, name, "Hello world!"), "OK");
+        assert!(deliver(server, ANN).starts_with("250"), "{name}");
+        database.reset("CREATE TABLE mailbox (login text, email text, password text)");
+        assert!(deliver(server, ANN).starts_with("451"), "{name}");
+    }
+}
+
+#[test]
 fn recipes_of_mailcow_and_postfixadmin_keep_their_restrictions() {
     let database = MariaDb::start();
     let tables = "CREATE TABLE domain SELECT 'example.org' domain, 1 active, 0 backupmx, 0 relay_all_recipients, 0 relay_unknown_only, \

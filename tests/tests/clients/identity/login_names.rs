@@ -49,6 +49,8 @@ fn only_the_mail_of_a_leaver_bounces() {
 
     site.server.admin_ok(&["account", "rename", ANNA, RENAMED]);
     assert_eq!(site.deliver(RENAMED), "250", "the file has the former address");
+    assert_eq!(site.deliver(ANNA), "451");
+    assert_eq!(login(&site.server, "web12p1", SECRET), "UNAVAILABLE");
     site.write("web14p1", "user=anna@example.org");
     assert_eq!(site.deliver(RENAMED), "250", "and another name");
     site.write("web12p1", "user=anna.berg@example.org");

@@ -43,7 +43,7 @@ messages! {
         is_supported => supported, is_complete => complete, keeps_borders, has_identities, has_links => links_complete, has_lists,
         is_unconfirmed, domain => encoded_domain,
     };
-    SourceValues => SourceValuesResponse { has_user, address, quota_bytes };
+    SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };
     Member => DomainMember { account, storage_bytes, is_team => team, name };
 }
 

@@ -149,6 +149,16 @@ pub fn address_record(rows: &dyn ReadRows) -> Result<Option<AddressRecord>, Read
     Ok(row.map(|row| row.record))
 }
 
+/// Returns when the address record was last written; `None` when the address is free.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn address_changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timestamp>, ReadError> {
+    let row = rows.get(key::ADDRESS)?;
+    let row = row.map(|row| AddressRow::decode(&row)).transpose()?;
+    Ok(row.map(|row| row.log_time))
+}
+
 /// Returns the log index that last changed the subject; `None` when there is none.
 ///
 /// # Errors

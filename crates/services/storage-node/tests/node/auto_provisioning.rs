@@ -2,6 +2,7 @@
 //! node, and on three, where names and accounts have different leaders.
 
 mod login_names;
+mod vacated_addresses;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use simulation::{World, WorldOptions, log_in, login_request};
 use crate::support::{DEMO, PASSWORD, address, by_address};
 
 const JOHN: &str = "john.doe@example.org";
+const RENAMED: &str = "john.roe@example.org";
 
 /// A fake identity source that maps login names and mail addresses to users, and verifies their passwords.
 #[derive(Default)]
@@ -38,9 +40,15 @@ pub(crate) struct FakeSource {
     /// The hashes of the users for whom it shows one.
     pub(crate) hashes: Mutex<BTreeMap<&'static str, String>>,
     pub(crate) is_unreachable: Mutex<bool>,
+    /// Earlier answers, which only lookups for mail still get.
+    cached: Mutex<BTreeMap<&'static str, UserProfile>>,
 }
 
 impl FakeSource {
+    fn name_user(&self, name: &'static str, user: &str) {
+        self.users.lock().insert(name, UserProfile::new(address(user)));
+    }
+
     /// Registers John under three names, with this quota.
     fn add_john(&self, quota_bytes: u64) {
         let profile = UserProfile {
@@ -69,7 +77,9 @@ impl IdentitySource for FakeSource {
             let detail = "away".to_owned();
             return Err(AuthError::SourceUnavailable { detail });
         }
-        let profile = self.users.lock().get(inquiry.name.as_str()).cloned();
+        let cached = self.cached.lock().get(inquiry.name.as_str()).cloned();
+        let cached = cached.filter(|_| inquiry.is_for_mail());
+        let profile = cached.or_else(|| self.users.lock().get(inquiry.name.as_str()).cloned());
         let hash = self.hashes.lock().get(inquiry.name.as_str()).cloned();
         let verifiers = hash.map(|hash| sasl::Verifiers::import(&hash).expect("a hash"));
         Ok(profile.map(|profile| KnownUser {
@@ -110,6 +120,10 @@ async fn world(machines: usize, source: &Arc<FakeSource>) -> World {
 async fn login(router: &AccountRouter, name: &str, password: &str) -> Result<String, LoginFailure> {
     let login = log_in(router, name, password).await.expect("a response");
     login.map(|login| login.address.to_string())
+}
+
+async fn mail_for(router: &AccountRouter, recipient: &str) -> Result<(), RecipientRefusal> {
+    router.resolve(&address(recipient).into(), 0).await.map(drop)
 }
 
 async fn accounts(router: &AccountRouter) -> usize {

@@ -9,17 +9,6 @@ use super::*;
 
 const FIRST: &str = "web12p1";
 const SECOND: &str = "web13p1";
-const RENAMED: &str = "john.roe@example.org";
-
-impl FakeSource {
-    fn name_user(&self, name: &'static str, user: &str) {
-        self.users.lock().insert(name, UserProfile::new(address(user)));
-    }
-}
-
-async fn mail_for(router: &AccountRouter, recipient: &str) -> Result<(), RecipientRefusal> {
-    router.resolve(&address(recipient).into(), 0).await.map(drop)
-}
 
 async fn stored_names(router: &AccountRouter) -> Vec<String> {
     let info = router.account_show(&by_address(JOHN)).await.expect("the account");

@@ -1,0 +1,214 @@
+//! The former address of a renamed account, while a source without stable IDs may still have it.
+
+use std::time::Duration;
+
+use mailstore::ports::SecretChange;
+use storage_node::UnsettledAddresses;
+
+use super::*;
+
+const LOGIN_NAME: &str = "web12p1";
+const DEFERRED: Result<(), RecipientRefusal> = Err(RecipientRefusal::Temporary);
+
+async fn rename(router: &AccountRouter, from: &str, to: &str) {
+    let renamed = router.account_rename(&by_address(from), address(to), false).await;
+    renamed.expect("renamed");
+}
+
+/// Returns a world in which John has logged in under this name, and his account has then been renamed.
+async fn after_rename(machines: usize, name: &'static str) -> (Arc<FakeSource>, World) {
+    let source = Arc::new(FakeSource::default());
+    source.name_user(name, JOHN);
+    let world = world(machines, &source).await;
+    let router = world.router();
+    let work = async {
+        login(&router, name, PASSWORD).await.expect("a login");
+        rename(&router, JOHN, RENAMED).await;
+    };
+    world.with_maintenance(Box::pin(work)).await;
+    (source, world)
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_gets_no_second_account_before_the_source_has_the_new_address() {
+    for (machines, name, new_name) in [
+        (1, JOHN, RENAMED),
+        (3, JOHN, RENAMED),
+        (3, LOGIN_NAME, LOGIN_NAME),
+    ] {
+        let (source, world) = after_rename(machines, name).await;
+        let router = world.router();
+        let work = async {
+            for _ in 0..30 {
+                // These do not count as failed attempts.
+                assert_eq!(
+                    login(&router, name, PASSWORD).await,
+                    Err(LoginFailure::Unavailable)
+                );
+            }
+            source.name_user(JOHN, JOHN);
+            source.name_user("office@example.org", JOHN);
+            for recipient in [JOHN, "john.doe+lists@example.org", "office@example.org"] {
+                assert_eq!(mail_for(&router, recipient).await, DEFERRED, "{recipient}");
+            }
+            source.name_user(RENAMED, JOHN);
+            assert_eq!(
+                login(&router, JOHN, PASSWORD).await,
+                Err(LoginFailure::Unavailable),
+                "the new address is only an alias in the source"
+            );
+
+            source.users.lock().clear();
+            source.name_user(new_name, RENAMED);
+            assert_eq!(login(&router, new_name, PASSWORD).await, Ok(RENAMED.to_owned()));
+            assert_eq!(mail_for(&router, JOHN).await, Err(RecipientRefusal::Unknown));
+            source.name_user(JOHN, RENAMED);
+            assert_eq!(mail_for(&router, JOHN).await, Ok(()), "an alias in the source");
+            assert_eq!(accounts(&router).await, 2);
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn successor_gets_an_account_once_the_source_has_both_users() {
+    for is_by_login in [false, true] {
+        let (source, world) = after_rename(3, JOHN).await;
+        let router = world.router();
+        let work = async {
+            *source.cached.lock() = std::mem::take(&mut *source.users.lock());
+            source.name_user(RENAMED, RENAMED);
+            assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "only the cache has both");
+            source.name_user(JOHN, JOHN);
+            if is_by_login {
+                assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
+            } else {
+                assert_eq!(mail_for(&router, JOHN).await, Ok(()));
+            }
+            assert_eq!(accounts(&router).await, 3);
+
+            rename(&router, JOHN, "third@example.org").await;
+            assert_eq!(
+                mail_for(&router, JOHN).await,
+                DEFERRED,
+                "the successor has vacated it"
+            );
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn operator_can_give_a_vacated_address_away_at_once() {
+    for remedy in ["add", "rename back", "remove"] {
+        let (_source, world) = after_rename(3, JOHN).await;
+        let router = world.router();
+        if remedy == "add" {
+            world
+                .add_account(JOHN, "a first password")
+                .await
+                .expect("an account");
+        }
+        let work = async {
+            match remedy {
+                "add" => {
+                    let from_source = SecretChange::Hash(sasl::FROM_SOURCE.to_owned());
+                    let linked = router.account_set_secret(&by_address(JOHN), from_source).await;
+                    linked.expect("linked");
+                }
+                "rename back" => rename(&router, RENAMED, JOHN).await,
+                _ => {
+                    let removed = router.account_remove(&by_address(RENAMED), None).await;
+                    removed.expect("removed");
+                }
+            }
+            assert_eq!(
+                login(&router, JOHN, PASSWORD).await,
+                Ok(JOHN.to_owned()),
+                "{remedy}"
+            );
+            assert_eq!(mail_for(&router, JOHN).await, Ok(()), "{remedy}");
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn address_that_the_source_lacked_at_the_rename_is_free_for_a_successor() {
+    let source = Arc::new(FakeSource::default());
+    source.name_user(JOHN, JOHN);
+    let world = world(1, &source).await;
+    let router = world.router();
+    let work = async {
+        login(&router, JOHN, PASSWORD).await.expect("a login");
+        source.users.lock().clear();
+        // A leaver's account, and a local one.
+        for (from, to) in [(JOHN, RENAMED), (DEMO, "archive@example.org")] {
+            rename(&router, from, to).await;
+            source.name_user(from, from);
+            assert_eq!(mail_for(&router, from).await, Ok(()), "{from}");
+        }
+    };
+    world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_with_a_local_password_vacates_an_address_that_the_source_may_have() {
+    for is_unreachable in [false, true] {
+        let source = Arc::new(FakeSource::default());
+        source.name_user(DEMO, DEMO);
+        let world = world(1, &source).await;
+        let router = world.router();
+        let work = async {
+            *source.is_unreachable.lock() = is_unreachable;
+            rename(&router, DEMO, RENAMED).await;
+            *source.is_unreachable.lock() = false;
+            assert_eq!(mail_for(&router, DEMO).await, DEFERRED);
+            assert_eq!(login(&router, RENAMED, PASSWORD).await, Ok(RENAMED.to_owned()));
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn token_for_a_vacated_address_creates_no_account() {
+    let world = world(3, &Arc::default()).await;
+    let router = world.router();
+    let by_token = async |user: &str| {
+        let mut exchange = router.begin_login(login_request(user, "XOAUTH2")).await.unwrap();
+        let token = format!("user={user}\u{1}auth=Bearer {user}\u{1}\u{1}");
+        exchange.respond(token.into()).await.unwrap()
+    };
+    let work = async {
+        assert!(matches!(by_token(JOHN).await, SaslOutcome::Success { .. }));
+        rename(&router, JOHN, RENAMED).await;
+        assert_eq!(
+            by_token(JOHN).await,
+            SaslOutcome::Failure(LoginFailure::Unavailable)
+        );
+        assert!(matches!(by_token(RENAMED).await, SaslOutcome::Success { .. }));
+        assert_eq!(accounts(&router).await, 2);
+    };
+    world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn scan_frees_a_vacated_address_after_seven_days() {
+    let (_source, world) = after_rename(1, JOHN).await;
+    let router = world.router();
+    for (days, expected) in [(6, DEFERRED), (2, Ok(()))] {
+        tokio::time::advance(Duration::from_hours(24 * days)).await;
+        let work = async {
+            let node = &world.first_running().node;
+            let mut unsettled = UnsettledAddresses::default();
+            for _ in 0..2 {
+                let settled = node
+                    .settle_addresses(&router, &mut unsettled, &router.groups())
+                    .await;
+                settled.expect("a scan");
+            }
+            assert_eq!(mail_for(&router, JOHN).await, expected, "{days} more days");
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
