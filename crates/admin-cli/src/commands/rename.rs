@@ -47,7 +47,8 @@ pub(super) async fn run(
         }
         if before.is_from_source {
             warnings.push(format!(
-                "if the identity source still has {former} for this user, change it there; until then they cannot log in"
+                "if the identity source still has {former} for this user, change it there; until then they cannot log in \
+                 to this account"
             ));
         }
     }

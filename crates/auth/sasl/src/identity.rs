@@ -29,6 +29,8 @@ pub struct IdentityQuery {
     pub protocol: &'static str,
     /// Whether the user's connection is encrypted.
     pub secure: bool,
+    /// Whether a query for delivery asks the source even if a recent result is cached. One for a login always does.
+    pub bypasses_cache: bool,
 }
 
 impl IdentityQuery {
@@ -38,6 +40,7 @@ impl IdentityQuery {
             name,
             protocol: FOR_MAIL,
             secure: false,
+            bypasses_cache: false,
         }
     }
 

@@ -95,6 +95,7 @@ impl SourceClient {
     /// Fails if the source fails and no result is cached.
     pub(crate) async fn find(&self, query: &IdentityQuery) -> Result<LookupResult, IdentityError> {
         if query.is_for_mail()
+            && !query.bypasses_cache
             && let Some(result) = self.cache.get(query, self.options.mail_ttl)
         {
             return Ok(result);
@@ -305,6 +306,21 @@ mod tests {
             assert!(found(&line, &imap("a")).await.expect("an answer").is_none());
         }
         assert_eq!(script.lookups(), 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lookup_that_bypasses_the_cache_leaves_no_result_for_deliveries() {
+        let script = Script::default();
+        let (line, mail) = (line(&script), IdentityQuery::for_mail(imap("a@example.org").name));
+        let current = IdentityQuery {
+            bypasses_cache: true,
+            ..mail.clone()
+        };
+        assert!(found(&line, &current).await.expect("an answer").is_none());
+        script.then(Act::Know("a@example.org"));
+        assert!(found(&line, &mail).await.expect("an answer").is_some());
+        assert!(found(&line, &current).await.expect("an answer").is_none());
+        assert_eq!(script.lookups(), 3);
     }
 
     /// Only a few requests wait, and only up to the timeout.

@@ -22,6 +22,7 @@ pub(crate) fn imap(name: &str) -> IdentityQuery {
         name: Address::prepared(name).expect("a name"),
         protocol: "imap",
         secure: true,
+        bypasses_cache: false,
     }
 }
 

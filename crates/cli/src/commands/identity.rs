@@ -25,6 +25,7 @@ pub fn run(arguments: &SettingsArguments, command: &IdentityCommand) -> Result<(
         name: qualified(&settings, name)?,
         protocol,
         secure: !insecure && *protocol != "lmtp",
+        bypasses_cache: true,
     };
     let responses = query_sources(&settings, &query)?;
     if responses.is_empty() {

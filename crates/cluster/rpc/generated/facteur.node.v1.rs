@@ -625,6 +625,17 @@ pub struct AccountsNamingResponse {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub accounts: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressChangedAtRequest {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressChangedAtResponse {
+    /// In milliseconds since the Unix epoch. Absent if the address is free.
+    #[prost(uint64, optional, tag = "1")]
+    pub time: ::core::option::Option<u64>,
+}
 /// What an identity source determines for an account.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SourceValuesResponse {
@@ -1209,6 +1220,11 @@ pub mod node_admin {
         super::AccountRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.NodeAdmin/MemberEntries");
+    /// Returns when an address record was last written. It requires feature level 16.
+    pub const ADDRESS_CHANGED_AT: Method<
+        super::AddressChangedAtRequest,
+        super::AddressChangedAtResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/AddressChangedAt");
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CallEnvelope {

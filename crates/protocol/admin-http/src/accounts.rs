@@ -264,7 +264,7 @@ async fn resume_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> R
 
 /// Change the login address of an account
 #[utoipa::path(post, path = "/v1/accounts/{account}/rename", tag = "accounts", params(AccountPath),
-    request_body = NewAddress, responses((status = 204, description = "The old address is free.")))]
+    request_body = NewAddress, responses((status = 204, description = "The old address can be assigned again. If an identity source still has it for this user, change it there.")))]
 async fn rename_account(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,

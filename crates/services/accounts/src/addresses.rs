@@ -396,8 +396,8 @@ impl AccountRouter {
         }
     }
 
-    /// Returns whether a record agrees with its account. It does not during an address change, or after an interrupted
-    /// one.
+    /// Returns whether a record agrees with its account. It does not during an address change, after an interrupted one, or if it
+    /// stands for a vacancy that has expired.
     ///
     /// # Errors
     /// When the account's group is unavailable.
@@ -405,8 +405,10 @@ impl AccountRouter {
         let Some(info) = self.record_owner(record).await? else {
             return Ok(false);
         };
-        let wanted = expected_state(&record.address, &info);
-        Ok(wanted.is_some_and(|state| state == record.state || is_removed(&info.account)))
+        match expected_state(&record.address, &info) {
+            Some(state) => Ok(state == record.state || is_removed(&info.account)),
+            None => self.is_current_vacancy(&record.address).await,
+        }
     }
 
     /// Completes or rolls back an interrupted change, so that exactly the account's own addresses point to it.

@@ -123,8 +123,7 @@ impl Administration for AccountRouter {
             return Err(BorderError::SetBySource.into());
         }
         if source.could_refill_address && address != before.account.address && !is_removed(&before.account) {
-            self.note_vacancy(&before.account.address, before.account.id)
-                .await?;
+            self.note_vacancy(&before.account).await?;
         }
         self.rename(selector, before, address).await
     }

@@ -47,7 +47,7 @@ pub use account_router::{AccountDefaults, AccountRouter};
 pub use import::MessageIdentity;
 pub use provisioning::AccountToProvision;
 pub use targets::{FoundTarget, Reach};
-pub use vacated_addresses::{VACANCY_DURATION, is_vacancy};
+pub use vacated_addresses::Vacancy;
 
 /// For the tests in `crates/services/storage-node/tests/node/internals`. With tests of its own, this crate would be compiled twice.
 #[doc(hidden)]

@@ -1,65 +1,103 @@
 //! Addresses that a rename has vacated while an identity source may still give them to the account's owner.
 //!
 //! Without a stable ID, an operator renames the account first and changes the source afterwards. In between, a login or a message would
-//! create a second account for the same user, and its mail would be hidden from them once the source has changed.
+//! create a second account for the same user, and the renamed one would look like a leaver's.
 //!
-//! A reserved record under a hash of the address leads to the renamed account. The address itself is free, so an operator can assign it
-//! at once. The account does not list the record, and the daily scan of addresses deletes it after [`VACANCY_DURATION`].
+//! The rename therefore leaves two reserved records that lead to the account: one under a hash of the address, and one under a hash of
+//! the account's id. The address itself is free, so an operator can assign it at once. The account does not list the records. They count
+//! for seven days, and the daily scan of addresses then deletes them.
 
 use std::time::Duration;
 
 use mailstore::account::Account;
 use mailstore::address::{Address, AddressState};
 use mailstore::source_key::SourceKey;
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
 
-/// How long the record of a vacated address is kept. It is longer than the five days for which MTAs usually retry a message.
-pub const VACANCY_DURATION: Duration = Duration::from_hours(7 * 24);
+/// How long the records count. It is longer than the five days for which MTAs usually retry a message.
+const VACANCY_DURATION: Duration = Duration::from_hours(7 * 24);
 
-/// The kind of these records' keys. No LDAP attribute has such a name.
-const KIND: &str = "facteur.vacated";
+/// The kinds of the records' keys. No LDAP attribute has such a name.
+const BY_ADDRESS: &str = "vacancy.address";
+const BY_ACCOUNT: &str = "vacancy.account";
 
-/// Returns whether this is the address of a record that stands for a vacated address.
-#[must_use]
-pub fn is_vacancy(record_address: &Address) -> bool {
-    let parts = record_address.as_str().split_once(':');
-    record_address.domain().is_none() && parts.is_some_and(|(kind, _)| kind == KIND)
+/// An address that a rename has recently vacated.
+#[derive(Debug)]
+pub struct Vacancy {
+    /// The renamed account.
+    pub account: Account,
+    /// The time of the rename.
+    pub since: Timestamp,
 }
 
-fn record_address(vacated: &Address) -> Result<Address, StoreError> {
-    let key = SourceKey::new(KIND, vacated.as_str().as_bytes());
-    let key = key.ok_or_else(|| StoreError::Internal("invalid key of a vacated address".to_owned()))?;
-    debug_assert!(is_vacancy(key.as_address()), "the scan keeps the record");
-    Ok(key.as_address().clone())
+fn key(kind: &str, id: &[u8]) -> Result<Address, StoreError> {
+    let key = SourceKey::new(kind, id).map(|key| key.as_address().clone());
+    key.ok_or_else(|| StoreError::Internal(format!("failed to build a key of kind {kind}")))
 }
 
 impl AccountRouter {
-    /// Records that an account is about to give up its address. It replaces the record of an earlier holder.
-    pub(crate) async fn note_vacancy(&self, address: &Address, account: AccountId) -> Result<(), StoreError> {
-        let key = record_address(address)?;
-        let earlier = self.address_record(&key).await?;
-        if let Some(earlier) = earlier.filter(|earlier| earlier.account != account) {
-            self.release_address(&key, earlier.account).await?;
+    /// Records that an account is about to give up its address. That replaces the record of an earlier holder.
+    pub(crate) async fn note_vacancy(&self, account: &Account) -> Result<(), StoreError> {
+        let by_address = key(BY_ADDRESS, account.address.as_str().as_bytes())?;
+        let earlier = self.address_record(&by_address).await?;
+        if let Some(earlier) = earlier.filter(|earlier| earlier.account != account.id) {
+            self.release_address(&by_address, earlier.account).await?;
         }
-        self.take_address(&key, account, AddressState::Reserved).await
+        for key in [by_address, key(BY_ACCOUNT, &account.id.0)?] {
+            self.take_address(&key, account.id, AddressState::Reserved)
+                .await?;
+        }
+        Ok(())
     }
 
-    /// Returns the account that has recently vacated an address, in any spelling, unless it has been removed since.
+    /// Returns the vacancy of an address, in any spelling, unless the renamed account has been removed.
     ///
     /// # Errors
     /// A storage error.
-    pub async fn vacated_by(&self, address: &Address) -> Result<Option<Account>, StoreError> {
+    pub async fn vacancy(&self, address: &Address) -> Result<Option<Vacancy>, StoreError> {
         for spelling in Address::candidates(address.as_str()) {
-            if let Some(record) = self.address_record(&record_address(&spelling)?).await?
+            let key = key(BY_ADDRESS, spelling.as_str().as_bytes())?;
+            if let Some(record) = self.address_record(&key).await?
+                && let Some(since) = self.vacated_at(&key).await?
                 && let Some(info) = self.record_owner(&record).await?
                 && !is_removed(&info.account)
             {
-                return Ok(Some(info.account));
+                let account = info.account;
+                return Ok(Some(Vacancy { account, since }));
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether an account has recently vacated an address.
+    ///
+    /// # Errors
+    /// A storage error.
+    pub async fn has_vacated(&self, account: AccountId) -> Result<bool, StoreError> {
+        let key = key(BY_ACCOUNT, &account.0)?;
+        Ok(self.address_record(&key).await?.is_some() && self.vacated_at(&key).await?.is_some())
+    }
+
+    /// Returns whether an existing address record is one of a vacancy, and still counts.
+    pub(crate) async fn is_current_vacancy(&self, key: &Address) -> Result<bool, StoreError> {
+        let kind = key.as_str().split_once(':').map(|(kind, _)| kind);
+        let is_vacancy = key.domain().is_none() && matches!(kind, Some(BY_ADDRESS | BY_ACCOUNT));
+        Ok(is_vacancy && self.vacated_at(key).await?.is_some())
+    }
+
+    /// Returns when a record was written, unless it has expired. Call it only for a record that exists, because a node of an earlier
+    /// version does not know the call.
+    async fn vacated_at(&self, key: &Address) -> Result<Option<Timestamp>, StoreError> {
+        let changed = self.at_leader(
+            key.slot(),
+            |node| async move { node.address_changed_at(key).await },
+        );
+        Ok(changed
+            .await?
+            .filter(|changed| self.now() < changed.after(VACANCY_DURATION)))
     }
 }

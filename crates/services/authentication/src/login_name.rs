@@ -114,9 +114,11 @@ impl Provisioner {
     /// # Errors
     /// [`Rejection::NoSuchAddress`] if the owner has left, and a temporary error while that is unclear.
     pub(crate) async fn check_changed_address(&self, account: &Account) -> Result<(), StoreError> {
-        let is_removed = matches!(account.state, AccountState::Removed { .. });
-        let Some(linked) = account.credentials.linked_address().filter(|_| !is_removed) else {
+        if matches!(account.state, AccountState::Removed { .. }) {
             return Err(Rejection::NoSuchAddress.into());
+        }
+        let Some(linked) = account.credentials.linked_address() else {
+            return Err(self.refuse_unless_renamed(account).await);
         };
         let mut names = account.credentials.login_names();
         // The name may have changed since the last login, unless the former address is a successor's.
@@ -366,6 +368,7 @@ pub(crate) fn self_service_query(account: &Account) -> IdentityQuery {
         name: account.address.clone(),
         protocol: Protocols::SELF_SERVICE,
         secure: true,
+        bypasses_cache: false,
     }
 }
 

@@ -149,6 +149,8 @@ impl Provisioner {
         }
         let owner = self.find_recipient(&holder.account.address, None).await?;
         if has_other_id || owner.is_none_or(|owner| owner.address != profile.address) {
+            // The alias may be the account's former address, which the source has yet to give up.
+            Box::pin(self.check_not_vacated(&profile.address, Evidence::MayBeStale)).await?;
             return Err(report_alias(record.account, &profile.address));
         }
         Ok(())
@@ -367,9 +369,10 @@ impl Provisioner {
         }
         let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
         let own = found.filter(|profile| !profile.conflicts_with(&account));
+        let could_refill_address = own.is_some() && Box::pin(self.could_refill_address(&account)).await;
         Ok(own.map_or_else(SourceValues::default, |profile| SourceValues {
             has_user: true,
-            could_refill_address: has_address(&account, &profile.address),
+            could_refill_address,
             quota_bytes: profile.quota_bytes,
             // Only the key leads back to a renamed account.
             address: profile
@@ -384,7 +387,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// [`Rejection::NoSuchAddress`] if they were removed, and a temporary error if another user has their address now, or
-    /// their login name has another address or may have changed.
+    /// their login name has another address or may have changed, or the source has yet to follow a rename.
     pub fn check_owner(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;

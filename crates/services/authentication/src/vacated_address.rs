@@ -1,12 +1,19 @@
 //! Keeps a user from getting a second account under the address that a rename has vacated, while their identity source still has it.
 
+use std::time::Duration;
+
+use accounts::Vacancy;
 use mailstore::account::{Account, Credentials};
 use mailstore::address::Address;
-use mailstore::login::Protocols;
-use mailstore::{ReachedLimit, StoreError};
+use mailstore::{ReachedLimit, Rejection, StoreError};
 use sasl::IdentityQuery;
+use topology::FeatureLevel;
 
 use crate::provisioning::Provisioner;
+
+/// How long after a rename a source's entries for both addresses may be one person's: some tools add the new entry before they delete the
+/// old one, and a swap of addresses takes several steps.
+const CHANGE_DURATION_MAX: Duration = Duration::from_hours(1);
 
 /// How recent the evidence is that a user has an address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,21 +25,23 @@ pub(crate) enum Evidence {
 }
 
 impl Provisioner {
-    /// Returns whether a login or a message could create an account under the address of one that no source checks, if that were renamed.
+    /// Returns whether a login or a message could create another account at this one's address, if it were renamed. Below feature
+    /// level 16, some nodes would ignore a vacancy, so the answer is no.
     pub(crate) async fn could_refill_address(&self, account: &Account) -> bool {
-        if account.is_team() {
+        if account.is_team() || self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
             return false;
         }
         // Its owner logs in with an access token, or under a login name that is not stored yet. Neither can be looked up.
         if account.credentials == Credentials::default() {
             return true;
         }
-        // An outage of the source does not stop changes to a local account.
-        self.has_user_at(&account.address, None).await.unwrap_or(true)
+        // An outage of the source does not stop a rename.
+        self.has_user_now(&account.address, Some(account))
+            .await
+            .unwrap_or(true)
     }
 
-    /// Checks that the user at an address without an account is not the owner of an account that has vacated it. They are somebody
-    /// else if the source also has a user at that account's new address.
+    /// Checks that the user at an address is not the owner of an account that has vacated it.
     ///
     /// # Errors
     /// [`ReachedLimit::OtherOwner`] if they may be the owner, and if the source or storage is unavailable.
@@ -42,18 +51,18 @@ impl Provisioner {
         evidence: Evidence,
     ) -> Result<(), StoreError> {
         let router = self.store.router()?;
-        let Some(renamed) = Box::pin(router.vacated_by(address)).await? else {
+        let Some(Vacancy { account, since }) = Box::pin(router.vacancy(address)).await? else {
             return Ok(());
         };
-        let linked = Some(&renamed).filter(|account| sasl::are_at_source(&account.credentials));
-        if self.has_user_at(&renamed.address, linked).await?
-            && (evidence == Evidence::Current || self.has_user_now(address).await?)
-        {
-            tracing::info!(account = %renamed.id, %address, "the identity source gives a renamed account's former address to another user");
+        let has_two_users = since.after(CHANGE_DURATION_MAX) <= router.now()
+            && self.has_user_now(&account.address, Some(&account)).await?
+            && (evidence == Evidence::Current || self.has_user_now(address, None).await?);
+        if has_two_users {
+            tracing::info!(account = %account.id, %address, "the identity source gives a renamed account's former address to another user");
             return Ok(());
         }
         tracing::warn!(
-            account = %renamed.id, %address, new_address = %renamed.address,
+            account = %account.id, %address, new_address = %account.address,
             "logins and mail for a renamed account's former address fail temporarily, so that its owner gets no second account; change \
              the address in the identity source, or for another person run `facteur account add ADDRESS` and then \
              `facteur account passwd ADDRESS --from-source`"
@@ -61,23 +70,34 @@ impl Provisioner {
         Err(ReachedLimit::OtherOwner.into())
     }
 
-    /// Returns whether an address is a user's own in the source, and not only an alias. `account` supplies its login names.
-    async fn has_user_at(&self, address: &Address, account: Option<&Account>) -> Result<bool, StoreError> {
-        let found = Box::pin(self.find_recipient(address, account)).await?;
-        let is_own = found.is_some_and(|user| Address::candidates(address.as_str()).contains(&user.address));
-        Ok(is_own || Box::pin(self.find_listed(address)).await?.is_some())
+    /// Returns the error for the mail of an account whose address the source does not have. It is temporary after a rename.
+    pub(crate) async fn refuse_unless_renamed(&self, account: &Account) -> StoreError {
+        let has_vacated = async { self.store.router()?.has_vacated(account.id).await };
+        match Box::pin(has_vacated).await {
+            Ok(true) => {
+                tracing::warn!(
+                    account = %account.id, address = %account.address,
+                    "the identity source does not have a renamed account's new address yet, so its mail is deferred; change the address \
+                     in the source, or if the user has left, remove the account"
+                );
+                ReachedLimit::OtherOwner.into()
+            }
+            Ok(false) => Rejection::NoSuchAddress.into(),
+            Err(error) => error,
+        }
     }
 
-    /// Like [`has_user_at`](Self::has_user_at), but bypasses the cache, which serves only lookups for mail.
-    async fn has_user_now(&self, address: &Address) -> Result<bool, StoreError> {
+    /// Returns whether an address is a user's own in the source, and not only an alias. `account` supplies its login names.
+    async fn has_user_now(&self, address: &Address, account: Option<&Account>) -> Result<bool, StoreError> {
         let query = IdentityQuery {
-            name: address.clone(),
-            protocol: Protocols::SELF_SERVICE,
-            secure: true,
+            bypasses_cache: true,
+            ..IdentityQuery::for_mail(address.clone())
         };
-        let known = self.ask_by_name(&query, None).await?;
+        // With a password of its own, the account would be found instead of the source's user.
+        let linked = account.filter(|account| sasl::are_at_source(&account.credentials));
+        let known = Box::pin(self.look_up_in_sources(&query, linked)).await?;
         let user = known.and_then(|known| known.profile);
-        Ok(user.is_some_and(|user| user.address == *address)
-            || Box::pin(self.find_listed(address)).await?.is_some())
+        let is_own = user.is_some_and(|user| Address::candidates(address.as_str()).contains(&user.address));
+        Ok(is_own || Box::pin(self.find_listed(address)).await?.is_some())
     }
 }

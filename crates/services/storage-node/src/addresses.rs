@@ -1,9 +1,8 @@
-//! Completes or rolls back interrupted account creations and renames (`crates/services/accounts/src/addresses.rs`), and deletes
-//! the expired records of vacated addresses.
+//! Completes or rolls back interrupted account creations and renames (`crates/services/accounts/src/addresses.rs`).
 
 use std::collections::HashSet;
 
-use accounts::{AccountRouter, VACANCY_DURATION, is_vacancy};
+use accounts::AccountRouter;
 use consensus::CallCost;
 use mailstore::address::AddressRecord;
 use mailstore::command::Subject;
@@ -110,27 +109,16 @@ impl Node {
         self.store.replication().read_barrier(group).await?;
         let subject = Subject::Address(found.address.clone());
         let record = self.store.query_local(CallCost::Short, group, subject, |rows| {
-            Ok::<_, StoreError>(read::address_record(rows)?.zip(read::address_changed_at(rows)?))
+            read::address_record(rows).map_err(StoreError::from)
         });
-        let Some((record, changed)) = record
-            .await?
-            .filter(|(record, _)| record.account == found.account)
-        else {
+        let Some(record) = record.await?.filter(|record| record.account == found.account) else {
             return Ok(false);
         };
-        if is_vacancy(&record.address) {
-            let has_expired = changed.after(VACANCY_DURATION) <= self.store.steady_now();
-            if has_expired {
-                router.reconcile(&record).await?;
-                tracing::info!(account = %record.account, "a renamed account's former address can get an account automatically again");
-            }
-            return Ok(has_expired);
-        }
         if router.is_consistent(&record).await? {
             return Ok(false);
         }
         router.reconcile(&record).await?;
-        tracing::info!(account = %record.account, "reconciled an interrupted address change");
+        tracing::info!(account = %record.account, "reconciled an interrupted address change, or released the expired record of a rename");
         Ok(true)
     }
 }

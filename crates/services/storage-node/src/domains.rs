@@ -7,12 +7,14 @@ use async_trait::async_trait;
 use futures::{TryStreamExt, future};
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
 use mailstore::account_lists::{AddressPage, NamedAccount, SMALL_DOMAIN_ACCOUNTS_MAX, Survey};
+use mailstore::address::Address;
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
@@ -128,6 +130,15 @@ impl NodeTenants for Node {
 
     async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
         self.authenticator.provisioner().source_values(account).await
+    }
+
+    async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError> {
+        let subject = Subject::Address(address.clone());
+        self.store
+            .read_subject(subject, |rows| {
+                read::address_changed_at(rows).map_err(StoreError::from)
+            })
+            .await
     }
 }
 

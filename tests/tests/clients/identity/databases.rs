@@ -254,7 +254,8 @@ fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database()
     });
 
     only_user(RENAMED);
-    assert_eq!(messages_of(server, RENAMED, SECRET), 1);
+    assert_reply(RENAMED, "250");
+    assert_eq!(messages_of(server, RENAMED, SECRET), 2);
     assert_eq!(login(server, ANN, SECRET), "AUTHENTICATIONFAILED");
     // The node still has its lookup of the former address.
     assert_reply(ANN, "451");

@@ -1,11 +1,13 @@
 //! A node's port for domains and mailbox rights.
 
 use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
+use mailstore::address::Address;
 use mailstore::border::SourceValues;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
 
 use super::NodeClient;
@@ -36,6 +38,8 @@ calls! {
         = node_admin::SOURCE_VALUES(AccountRequest { account }) for AuditedAdmin via slow;
     fn member_entries(account: AccountId) -> Vec<MemberEntry> as Collected
         = node_admin::MEMBER_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
+    fn address_changed_at(address: &Address) -> Option<Timestamp>
+        = node_admin::ADDRESS_CHANGED_AT(AddressChangedAtRequest { address }) for AuditedAdmin via requests;
 }
 
 messages! {
@@ -48,6 +52,7 @@ messages! {
 }
 
 wrappers! {
+    AddressChangedAtResponse { time: Option<u64> };
     AccountsNamingResponse { accounts: Vec<bytes::Bytes> };
     DomainAddressesResponse { encoded_page: bytes::Bytes };
     DomainSurveyResponse { encoded_survey: Option<bytes::Bytes> };

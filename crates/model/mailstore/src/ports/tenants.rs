@@ -17,6 +17,7 @@ pub use crate::members::MemberEntry;
 pub use crate::name::MailboxName;
 pub use crate::query::AccountInfo;
 pub use crate::rights::Rights;
+pub use crate::time::Timestamp;
 
 /// A part of the accounts of a domain, which are ordered by id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -269,5 +270,11 @@ port! {
         /// # Errors
         /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
         async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError>;
+
+        /// Returns when an address record was last written, or `None` if the address is free. It needs feature level 16.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError>;
     }
 }

@@ -16,6 +16,7 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
         name: name.clone(),
         protocol: request.protocol,
         secure: request.secure,
+        bypasses_cache: false,
     }
 }
 

@@ -78,7 +78,7 @@ impl IdentitySource for FakeSource {
             return Err(AuthError::SourceUnavailable { detail });
         }
         let cached = self.cached.lock().get(inquiry.name.as_str()).cloned();
-        let cached = cached.filter(|_| inquiry.is_for_mail());
+        let cached = cached.filter(|_| inquiry.is_for_mail() && !inquiry.bypasses_cache);
         let profile = cached.or_else(|| self.users.lock().get(inquiry.name.as_str()).cloned());
         let hash = self.hashes.lock().get(inquiry.name.as_str()).cloned();
         let verifiers = hash.map(|hash| sasl::Verifiers::import(&hash).expect("a hash"));

@@ -51,12 +51,6 @@ async fn user_gets_no_second_account_before_the_source_has_the_new_address() {
             for recipient in [JOHN, "john.doe+lists@example.org", "office@example.org"] {
                 assert_eq!(mail_for(&router, recipient).await, DEFERRED, "{recipient}");
             }
-            source.name_user(RENAMED, JOHN);
-            assert_eq!(
-                login(&router, JOHN, PASSWORD).await,
-                Err(LoginFailure::Unavailable),
-                "the new address is only an alias in the source"
-            );
 
             source.users.lock().clear();
             source.name_user(new_name, RENAMED);
@@ -71,13 +65,59 @@ async fn user_gets_no_second_account_before_the_source_has_the_new_address() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn successor_gets_an_account_once_the_source_has_both_users() {
-    for is_by_login in [false, true] {
-        let (source, world) = after_rename(3, JOHN).await;
-        let router = world.router();
-        let work = async {
-            *source.cached.lock() = std::mem::take(&mut *source.users.lock());
+async fn no_address_of_a_renamed_account_bounces_before_the_source_has_changed() {
+    const ALIAS: &str = "sales@example.org";
+    let (source, world) = after_rename(3, JOHN).await;
+    let router = world.router();
+    let work = async {
+        for alias in [ALIAS, JOHN] {
+            let added = router.alias_add(&by_address(RENAMED), address(alias)).await;
+            added.expect("an alias");
+        }
+        assert_eq!(
+            login(&router, JOHN, PASSWORD).await,
+            Err(LoginFailure::Unavailable)
+        );
+        for expected in [DEFERRED, Ok(())] {
+            for recipient in [RENAMED, ALIAS, JOHN] {
+                assert_eq!(mail_for(&router, recipient).await, expected, "{recipient}");
+            }
+            source.users.lock().clear();
             source.name_user(RENAMED, RENAMED);
+        }
+    };
+    world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn swap_of_two_addresses_creates_no_account() {
+    const JANE: &str = "jane@example.org";
+    let (source, world) = after_rename(3, JOHN).await;
+    let router = world.router();
+    let work = async {
+        source.name_user(JANE, JANE);
+        login(&router, JANE, PASSWORD).await.expect("a login");
+        rename(&router, JANE, JOHN).await;
+        assert_eq!(mail_for(&router, JANE).await, DEFERRED);
+        rename(&router, RENAMED, JANE).await;
+        assert_eq!(mail_for(&router, JANE).await, Ok(()));
+        assert_eq!(accounts(&router).await, 3);
+    };
+    world.with_maintenance(Box::pin(work)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn successor_gets_an_account_after_an_hour_if_the_source_has_both_users() {
+    for is_by_login in [false, true] {
+        let (source, world) = after_rename(1, JOHN).await;
+        let router = world.router();
+        source.name_user(RENAMED, RENAMED);
+        let early = world.with_maintenance(Box::pin(mail_for(&router, JOHN))).await;
+        assert_eq!(early, DEFERRED, "both entries may be John's");
+        tokio::time::advance(Duration::from_mins(61)).await;
+        let work = async {
+            *source.cached.lock() = source.users.lock().clone();
+            source.users.lock().remove(JOHN);
             assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "only the cache has both");
             source.name_user(JOHN, JOHN);
             if is_by_login {
@@ -96,6 +136,18 @@ async fn successor_gets_an_account_once_the_source_has_both_users() {
         };
         world.with_maintenance(Box::pin(work)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_address_that_is_only_an_alias_in_the_source_names_no_second_user() {
+    let (source, world) = after_rename(1, JOHN).await;
+    let router = world.router();
+    source.name_user(RENAMED, JOHN);
+    tokio::time::advance(Duration::from_mins(61)).await;
+    let outcome = world
+        .with_maintenance(Box::pin(login(&router, JOHN, PASSWORD)))
+        .await;
+    assert_eq!(outcome, Err(LoginFailure::Unavailable));
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,7 +193,7 @@ async fn address_that_the_source_lacked_at_the_rename_is_free_for_a_successor() 
     let router = world.router();
     let work = async {
         login(&router, JOHN, PASSWORD).await.expect("a login");
-        source.users.lock().clear();
+        *source.cached.lock() = std::mem::take(&mut *source.users.lock());
         // A leaver's account, and a local one.
         for (from, to) in [(JOHN, RENAMED), (DEMO, "archive@example.org")] {
             rename(&router, from, to).await;
@@ -193,21 +245,23 @@ async fn token_for_a_vacated_address_creates_no_account() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn scan_frees_a_vacated_address_after_seven_days() {
+async fn vacancy_ends_after_seven_days_and_the_scan_then_deletes_its_records() {
     let (_source, world) = after_rename(1, JOHN).await;
     let router = world.router();
-    for (days, expected) in [(6, DEFERRED), (2, Ok(()))] {
+    let during = (DEFERRED, DEFERRED, Ok(0));
+    let afterwards = (Ok(()), Err(RecipientRefusal::Unknown), Ok(2));
+    for (days, expected) in [(6, during), (2, afterwards)] {
         tokio::time::advance(Duration::from_hours(24 * days)).await;
         let work = async {
+            let former = mail_for(&router, JOHN).await;
+            let new = mail_for(&router, RENAMED).await;
             let node = &world.first_running().node;
             let mut unsettled = UnsettledAddresses::default();
-            for _ in 0..2 {
-                let settled = node
-                    .settle_addresses(&router, &mut unsettled, &router.groups())
-                    .await;
-                settled.expect("a scan");
-            }
-            assert_eq!(mail_for(&router, JOHN).await, expected, "{days} more days");
+            let groups = router.groups();
+            let found = node.settle_addresses(&router, &mut unsettled, &groups).await;
+            found.expect("a scan");
+            let deleted = node.settle_addresses(&router, &mut unsettled, &groups).await;
+            assert_eq!((former, new, deleted), expected, "{days} more days");
         };
         world.with_maintenance(Box::pin(work)).await;
     }
