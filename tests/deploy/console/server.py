@@ -17,7 +17,7 @@ import requests
 from monitoring.demo import START_SECONDS_MAX, wait_until
 
 ROOT = Path(__file__).resolve().parents[3]
-NODE = ROOT / "target/venv/bin/node"
+NODE = "node"
 NODE_MODULES = ROOT / "target/node/node_modules"
 PASSWORD = "grüne Brücke: 17 Enten"
 
@@ -123,9 +123,7 @@ def running(facteur: Path, directory: Path, further_settings: list[str]) -> Iter
     """Starts a server and its identity provider."""
     address = f"127.0.0.1:{free_port()}"
     with ExitStack() as stack:
-        # The wheel's launcher would not pass a signal on.
-        node = subprocess.check_output([NODE, "--print", "process.execPath"], text=True).strip()
-        command = [node, Path(__file__).with_name("provider.cjs"), f"https://{address}/console"]
+        command = [NODE, Path(__file__).with_name("provider.cjs"), f"https://{address}/console"]
         variables = os.environ | {"NODE_PATH": str(NODE_MODULES)}
         provider = stack.enter_context(subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True))
         stack.callback(provider.kill)

@@ -5,10 +5,10 @@ use cluster_tests::{Program, binary};
 
 use crate::script;
 
-/// Returns the Node.js that `.ci/install` provides, with the library's path.
+/// Returns Node.js, with the path of the library that `.ci/install` provides.
 fn node() -> Program {
     let target = binary::repository().join("target");
-    Program::new(target.join("venv/bin/node")).variable("NODE_PATH", target.join("node/node_modules"))
+    Program::new("node").variable("NODE_PATH", target.join("node/node_modules"))
 }
 
 #[test]
