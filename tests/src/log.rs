@@ -3,16 +3,11 @@
 use std::time::Instant;
 
 /// Writes a line to stderr, where the test runner captures it.
-#[expect(
-    clippy::print_stderr,
-    reason = "the test runner captures it and shows it with a failure"
-)]
 pub fn info(text: &str) {
     eprintln!("{text}");
 }
 
 /// Logs a step and then its duration.
-#[expect(clippy::print_stderr, reason = "progress output belongs on stderr")]
 pub fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
     eprint!("{what} ... ");
     let began = Instant::now();
@@ -22,7 +17,6 @@ pub fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 }
 
 /// Fails the test with a reason.
-#[expect(clippy::panic, reason = "a test fails by panicking")]
 pub fn fail(reason: &str) -> ! {
     panic!("{reason}")
 }

@@ -2,7 +2,7 @@
 
 use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Builds a small message with CRLF line endings.
 #[must_use]

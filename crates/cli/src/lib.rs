@@ -19,7 +19,6 @@ pub use server::{Build, run_if_extractor};
 use arguments::Arguments;
 
 /// Runs the process's command line.
-#[must_use]
 pub fn run(build: Build) -> ExitCode {
     core_dumps::forbid();
     tls::init();

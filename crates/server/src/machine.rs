@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use mailstore::time::{ClockStep, Timestamp};
-use rand::RngCore;
+use rand::Rng;
 use rpc::Clocks;
 use storage_node::{SteadyClock, UnprovenTime};
 

@@ -13,7 +13,7 @@ use cluster_tests::disk::{Disk, FileSystem};
 use cluster_tests::{Imap, Program, Server, ServerOptions, mail};
 use disk::{DiskPath, RealDisk};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use crate::say;
 

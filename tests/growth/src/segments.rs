@@ -12,7 +12,7 @@ use cluster_tests::Scratch;
 use cluster_tests::cluster::timed;
 use disk::{DiskPath, RealDisk};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use crate::{Row, TIMES, median};
 

@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 
 use history_checker::{Command, Outcome, Record};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::client::ProxyAccess;

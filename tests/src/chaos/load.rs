@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use history_checker::{Bounds, Checker, Command, DUMP, FaultKind, Outcome, Record};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::client::{Client, ProxyAccess};
 use super::dump::dump;

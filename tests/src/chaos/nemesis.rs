@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use history_checker::{Command, FaultKind};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rustix::process::Signal;
 

@@ -1,7 +1,7 @@
 //! A worker's operations on messages.
 
 use history_checker::{Command, FlagChange, Messages, Numbers, Response};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::message::Message;

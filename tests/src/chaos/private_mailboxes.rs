@@ -1,7 +1,7 @@
 //! Private mailboxes, which only one client creates, renames, fills and deletes.
 
 use history_checker::{Command, Response};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::worker::Worker;

@@ -62,7 +62,7 @@ impl ScenarioRunner {
         assert!(made.is_some(), "a connection was lost with no fault active");
         dump(&accounts, &proxies, &journal);
         let mut report = checker.round(&journal.take());
-        let defect = Some(scenario).filter(|_| with_defect);
+        let defect = with_defect.then_some(scenario);
         second.client.distortion = defect;
         // The checker needs one client that observes the true state.
         first.client.distortion = defect.filter(|defect| !defect.affects_observer_only());

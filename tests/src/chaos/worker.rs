@@ -6,7 +6,7 @@ use std::time::Duration;
 use history_checker::{Command, Messages};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::client::{Client, ProxyAccess};
 use super::deliver::LmtpSender;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use client::Client;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::recovery::add_accounts;

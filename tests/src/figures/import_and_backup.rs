@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::BenchmarkResult;
 use crate::cluster::timed;

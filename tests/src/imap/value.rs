@@ -48,7 +48,7 @@ pub fn fetched(response: &[u8]) -> Option<Vec<(String, Value)>> {
     let start = response.windows(7).position(|bytes| bytes == b" FETCH ")?;
     let (values, _) = value(response.get(start + 7..)?)?;
     let Value::List(values) = values else { return None };
-    let pairs = values.chunks_exact(2).filter_map(|pair| match pair {
+    let pairs = values.as_chunks().0.iter().filter_map(|pair| match pair {
         [Value::Atom(name), value] => Some((name.clone(), value.clone())),
         _ => None,
     });

@@ -1,7 +1,6 @@
 //! An in-process OTLP receiver for gRPC and HTTP, built on the official protobuf definitions.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -64,7 +63,7 @@ impl Requests {
             .await;
     }
 
-    async fn export(self, request: Request<Incoming>) -> hyper::Result<Response<BoxBody<Bytes, Infallible>>> {
+    async fn export(self, request: Request<Incoming>) -> hyper::Result<Response<BoxBody<Bytes, !>>> {
         let (head, body) = request.into_parts();
         let content_type = head.headers["content-type"].clone();
         // gRPC puts a flag and a length before each message. The response is an empty message.

@@ -5,7 +5,7 @@ use csv::{ReaderBuilder, StringRecord};
 use super::value::unless_null;
 use super::{AccountFileError, Fields, FileOptions, Line, LineError, Switch};
 
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// Accepted column names, including those of other servers, in order of precedence.
 const ADDRESS: &[&str] = &[

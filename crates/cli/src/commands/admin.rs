@@ -31,7 +31,8 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
         && UnixStream::connect(&socket).is_err()
     {
         output::print_error("the server on this machine has stopped itself:");
-        fence.report();
+        // The command has its own exit status for an unavailable server.
+        let _ = fence.report();
         return Ok(admin_cli::Exit::Unavailable.into());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
-use rand::RngCore;
+use rand::Rng;
 
 use self::uptime::UptimeInstant;
 use self::watch::OrderedWatch;

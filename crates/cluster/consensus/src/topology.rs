@@ -21,7 +21,7 @@ pub struct TopologyMachine;
 
 impl Machine for TopologyMachine {
     type Reply = std::result::Result<CommandApplied, Rejection>;
-    type Event = std::convert::Infallible;
+    type Event = !;
     type Entry = Command;
 
     const IS_ESSENTIAL: bool = true;

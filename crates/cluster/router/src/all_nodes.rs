@@ -55,7 +55,6 @@ fn slot_rank(slot: Slot) -> u16 {
 
 impl Router {
     /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
-    #[must_use]
     pub fn accounts_and_teams(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
         self.list_groups(account_listing())
     }

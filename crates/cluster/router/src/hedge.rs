@@ -47,9 +47,8 @@ impl Default for HedgeBudget {
 
 impl HedgeBudget {
     fn add(&self, credit: i32) {
-        let added = |old: i32| Some((old + credit).clamp(-HEDGE_CREDIT_MAX, HEDGE_CREDIT_MAX));
-        // The closure always returns a value.
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, added);
+        let added = |old: i32| (old + credit).clamp(-HEDGE_CREDIT_MAX, HEDGE_CREDIT_MAX);
+        self.0.update(Ordering::Relaxed, Ordering::Relaxed, added);
     }
 
     fn is_spent(&self) -> bool {

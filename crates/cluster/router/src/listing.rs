@@ -57,7 +57,6 @@ struct Progress<T, K> {
 
 impl Router {
     /// Lists the items of all groups. An unavailable group yields an error, and the others follow.
-    #[must_use]
     pub fn list_groups<T, K>(&self, listing: Listing<T, K>) -> Items<T>
     where
         T: Send + 'static,

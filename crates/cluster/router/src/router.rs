@@ -15,7 +15,7 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};
-use rand::RngCore;
+use rand::Rng;
 use rpc::Links;
 use throttle::WaitLog;
 

@@ -265,7 +265,7 @@ impl TopologyAccess {
     /// Keeps the cached topology up to date until `stop` is cancelled.
     pub async fn follow(&self, stop: CancellationToken) {
         let follow = async {
-            for round in 0_usize.. {
+            for round in 0..=usize::MAX {
                 self.follow_round(round).await;
             }
         };

@@ -363,8 +363,8 @@ impl TableError {
     }
 }
 
-impl From<std::convert::Infallible> for DecodeError {
-    fn from(never: std::convert::Infallible) -> Self {
+impl From<!> for DecodeError {
+    fn from(never: !) -> Self {
         match never {}
     }
 }

@@ -7,7 +7,7 @@ use crate::ids::Uid;
 /// A set of UIDs. Ranges are kept ascending, disjoint and never adjacent, so equal sets compare equal.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct UidSet {
-    ranges: SmallVec<[(Uid, Uid); 2]>,
+    ranges: SmallVec<(Uid, Uid), 2>,
 }
 
 impl UidSet {

@@ -12,7 +12,7 @@ impl Xml {
     /// Starts a document; `doctype` is the declaration before the root element.
     pub(crate) fn new(doctype: &str) -> Self {
         let prolog = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{doctype}");
-        Self(Writer::new_with_indent(prolog.into_bytes(), b' ', 2))
+        Self(Writer::new_with_indent(prolog.into_bytes(), ' ', 2))
     }
 
     /// Writes an element and its children.

@@ -22,7 +22,7 @@ pub struct Pattern {
 }
 
 /// Which token positions a name has reached so far.
-type Reached = SmallVec<[bool; 64]>;
+type Reached = SmallVec<bool, 64>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Token {
@@ -77,7 +77,7 @@ impl Pattern {
 
     /// Returns the positions reached after all of `characters`.
     fn run(&self, characters: impl Iterator<Item = char>) -> Reached {
-        let mut states: Reached = smallvec::smallvec![false; self.tokens.len() + 1];
+        let mut states: Reached = std::iter::repeat_n(false, self.tokens.len() + 1).collect();
         if let Some(first) = states.first_mut() {
             *first = true;
         }

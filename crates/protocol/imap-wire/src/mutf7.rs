@@ -104,11 +104,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, ModifiedUtf7Error> {
 
 fn decode_run(out: &mut String, run: &[u8]) -> Result<(), ModifiedUtf7Error> {
     let bytes = BASE64.decode(run).map_err(|_| ModifiedUtf7Error::Base64)?;
-    let pairs = bytes.chunks_exact(2);
-    if !pairs.remainder().is_empty() {
+    let (pairs, []) = bytes.as_chunks() else {
         return Err(ModifiedUtf7Error::Base64);
-    }
-    let units = pairs.filter_map(|pair| pair.first_chunk::<2>().copied().map(u16::from_be_bytes));
+    };
+    let units = pairs.iter().copied().map(u16::from_be_bytes);
     for unit in char::decode_utf16(units) {
         let character = unit.map_err(|_| ModifiedUtf7Error::Surrogate)?;
         if is_direct(character) {

@@ -131,7 +131,7 @@ pub(crate) async fn serve(
     let body = Body::from_stream(
         stream::iter([opening])
             .chain(without_silence(events.boxed()))
-            .map(Ok::<_, std::convert::Infallible>),
+            .map(Ok::<_, !>),
     );
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
     Ok(([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response())

@@ -35,7 +35,7 @@ impl Budget {
                 .filter(|sum| *sum <= self.bytes_max - spared)
         };
         self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, within)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, within)
             .is_ok()
     }
 

@@ -4,7 +4,6 @@
 //! listeners therefore accept at a limited rate. The others stay in the kernel's backlog, where they cost nothing. Once that is
 //! full, the kernel drops their SYNs, and they try again.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -136,7 +135,7 @@ impl AcceptRate {
     }
 
     /// Chooses the rate, for as long as it is polled. It uses no timer until a newcomer is refused.
-    pub(crate) async fn regulate(&self) -> Infallible {
+    pub(crate) async fn regulate(&self) -> ! {
         let _regulator = self.regulator.lock().await;
         loop {
             let limit = self.limit();

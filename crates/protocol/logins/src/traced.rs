@@ -23,7 +23,6 @@ pub(crate) async fn in_span<T>(
 }
 
 /// Gives each wait for an item a span.
-#[must_use]
 pub fn traced_stream<T: Send + 'static>(
     call: &'static str,
     stream: BoxStream<Result<T, StoreError>>,

@@ -95,7 +95,7 @@ pub fn files(settings: &Settings) -> [(&'static str, Option<&PathBuf>); 5] {
             "identity.passwd_file",
             users.filter(|_| is_enabled(UserSource::PasswdFile)),
         ),
-        ("ldap.ca_file", Some(&ldap.ca_file).filter(|_| uses_tls(settings))),
+        ("ldap.ca_file", uses_tls(settings).then_some(&ldap.ca_file)),
         (
             "ldap.password_file",
             ldap.password_file.as_ref().filter(|_| with_ldap),

@@ -117,7 +117,7 @@ impl Administration for AccountRouter {
         let source = self.values_from_source(&before).await?;
         // Without a stable ID, the site renames an account before it changes the source. A customer cannot do the latter.
         let current =
-            Some(before.account.address.clone()).filter(|_| source.has_user && self.agent == Agent::Customer);
+            (source.has_user && self.agent == Agent::Customer).then(|| before.account.address.clone());
         let set_by_source = source.address.or(current);
         if set_by_source.is_some_and(|set| !Address::candidates(address.as_str()).contains(&set)) {
             return Err(BorderError::SetBySource.into());

@@ -206,7 +206,7 @@ impl Removal {
         }
         let reserved = self
             .allowed
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                 left.checked_sub(found.messages)
             });
         let step = self

@@ -352,7 +352,7 @@ impl Provisioner {
         if ignores_domain {
             tracing::debug!(%address, "ignoring a user of another domain whom the identity source finds by the local part");
         }
-        Ok(Some(profile).filter(|_| !ignores_domain))
+        Ok((!ignores_domain).then_some(profile))
     }
 
     /// Returns what the source determines for a locally led account.

@@ -157,8 +157,7 @@ pub(crate) fn pack_id(name: &str) -> Option<FileId> {
 
 /// Reads a list of pack ids that were concatenated.
 pub(crate) fn pack_ids(bytes: &[u8]) -> impl Iterator<Item = FileId> {
-    let ids = bytes.chunks_exact(size_of::<FileId>());
-    ids.filter_map(|id| id.try_into().ok())
+    bytes.as_chunks().0.iter().copied()
 }
 
 /// Parses `N` hyphen-separated hexadecimal numbers.

@@ -99,11 +99,11 @@ impl PackIndex {
 
     pub(crate) fn decode(id: FileId, data: Bytes) -> Option<Self> {
         let wire = WirePackIndex::decode(data).ok()?;
-        let names = wire.names.chunks_exact(32);
-        if !names.remainder().is_empty() || names.len() != wire.lengths.len() {
+        let (names, rest) = wire.names.as_chunks();
+        if !rest.is_empty() || names.len() != wire.lengths.len() {
             return None;
         }
-        let names = names.filter_map(|name| name.try_into().ok().map(BlobId));
+        let names = names.iter().copied().map(BlobId);
         Some(Self {
             id,
             items: names.zip(wire.lengths).collect(),

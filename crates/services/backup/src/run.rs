@@ -197,10 +197,9 @@ impl SavedAccount {
     }
 
     fn read(wire: WireAccount) -> Option<Self> {
-        let names = wire.rows.chunks_exact(32);
-        if !names.remainder().is_empty() {
+        let (names, []) = wire.rows.as_chunks() else {
             return None;
-        }
+        };
         Some(Self {
             id: AccountId(wire.id.as_ref().try_into().ok()?),
             address: Address::parse(&wire.address)?,
@@ -209,9 +208,7 @@ impl SavedAccount {
             lost: wire.lost,
             is_removed: wire.is_removed,
             index: wire.index,
-            rows: names
-                .filter_map(|name| name.try_into().ok().map(BlobId))
-                .collect(),
+            rows: names.iter().copied().map(BlobId).collect(),
         })
     }
 }

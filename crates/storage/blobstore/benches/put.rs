@@ -19,11 +19,11 @@ fn run(store: &BlobStore, writers: u64, count: u64, unique: &AtomicU64) -> Durat
                     | 1;
                 let mut body = vec![0; 8192];
                 for _ in 0..count {
-                    for bytes in body.chunks_exact_mut(8) {
+                    for bytes in body.as_chunks_mut().0 {
                         state ^= state << 13;
                         state ^= state >> 7;
                         state ^= state << 17;
-                        bytes.copy_from_slice(&state.to_le_bytes());
+                        *bytes = state.to_le_bytes();
                     }
                     store.put(GroupId(1), &body, UnixSeconds(1)).expect("stored");
                 }

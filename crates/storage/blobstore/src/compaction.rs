@@ -93,7 +93,7 @@ impl BlobStore {
     pub fn filling_step(&self) -> Result<CompactionStep> {
         let requested = &self.shared.requested_steps;
         if requested
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |steps| steps.checked_sub(1))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |steps| steps.checked_sub(1))
             .is_ok()
         {
             return self.step(FILLING_LIVE_PERCENT, None);

@@ -36,10 +36,8 @@ impl FileHeader {
     /// Parses the first [`HEADER_BYTES`] bytes of a file. Returns `None` if the file is not encrypted.
     #[must_use]
     pub fn read(beginning: &[u8]) -> Option<Self> {
-        beginning
-            .chunks_exact(SECTOR_BYTES)
-            .take(2)
-            .find_map(Self::decode)
+        let (sectors, _) = beginning.as_chunks::<SECTOR_BYTES>();
+        sectors.iter().take(2).find_map(|sector| Self::decode(sector))
     }
 
     /// Returns which data key the file needs.

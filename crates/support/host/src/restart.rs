@@ -1,6 +1,5 @@
 //! Replaces the running process with a new one, which keeps its ID, so that no supervisor is needed.
 
-use std::convert::Infallible;
 use std::ffi::{CString, OsString};
 use std::io;
 use std::os::unix::ffi::OsStringExt;
@@ -14,12 +13,12 @@ use std::path::PathBuf;
 /// # Errors
 ///
 /// Returns only if the program cannot be run.
-pub fn restart(program: PathBuf) -> io::Result<Infallible> {
+pub fn restart(program: PathBuf) -> io::Result<!> {
     let to_c = |word: OsString| CString::new(word.into_vec());
     let program = to_c(program.into_os_string())?;
     let mut words = vec![program.clone()];
     for argument in std::env::args_os().skip(1) {
         words.push(to_c(argument)?);
     }
-    Ok(nix::unistd::execv(&program, &words)?)
+    nix::unistd::execv(&program, &words).map_err(io::Error::from)
 }

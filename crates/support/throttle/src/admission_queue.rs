@@ -139,7 +139,7 @@ impl Shared {
         };
         self.adaptive_places.as_ref().is_some_and(|places| {
             places
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, resized)
                 .is_ok()
         })
     }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use rand::distr::{Alphanumeric, SampleString};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::imap::{ImapResponse, Status};
 use crate::server::PASSWORD;

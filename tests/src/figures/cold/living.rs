@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use rand::distr::{Alphanumeric, SampleString};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::site::Site;
 use super::visits::{self, Visit};

@@ -1,6 +1,5 @@
 //! A complete export from a node of version 0.5.0, for which a relay in front of a real server stands in.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -43,7 +42,7 @@ async fn relay(stream: UnixStream, socket: PathBuf) {
         let mut sender = sender.clone();
         async move {
             if NEW_CALLS.iter().any(|call| request.uri().path().ends_with(call)) {
-                return Ok::<_, Infallible>(unimplemented());
+                return Ok::<_, !>(unimplemented());
             }
             let response = sender.send_request(request).await.expect("a response");
             Ok(response.map(Either::Left))

@@ -79,8 +79,8 @@ pub(super) fn hmac_md5_states(password: &[u8]) -> [u8; 32] {
     };
     let mut states = [0; 32];
     let words = [state(0x5c), state(0x36)].into_iter().flatten();
-    for (bytes, word) in states.chunks_exact_mut(4).zip(words) {
-        bytes.copy_from_slice(&word.to_le_bytes());
+    for (bytes, word) in states.as_chunks_mut().0.iter_mut().zip(words) {
+        *bytes = word.to_le_bytes();
     }
     states
 }

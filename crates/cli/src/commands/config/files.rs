@@ -179,11 +179,8 @@ impl FileCheck<'_> {
                 "console.logo_file",
                 console.logo_file.as_ref().filter(|_| has_console),
             ),
-            ("oauth.ca_file", Some(&oauth.ca_file).filter(|_| uses_oauth)),
-            (
-                "submission.ca_file",
-                Some(&submission.ca_file).filter(|_| uses_tls),
-            ),
+            ("oauth.ca_file", uses_oauth.then_some(&oauth.ca_file)),
+            ("submission.ca_file", uses_tls.then_some(&submission.ca_file)),
             (
                 "submission.password_file",
                 submission.password_file.as_ref().filter(|_| sends),
@@ -192,20 +189,17 @@ impl FileCheck<'_> {
                 "submission.srs_secret_file",
                 submission.srs_secret_file.as_ref().filter(|_| stores),
             ),
-            (
-                "passthrough.ca_file",
-                Some(&passthrough.ca_file).filter(|_| forwards),
-            ),
+            ("passthrough.ca_file", forwards.then_some(&passthrough.ca_file)),
             (
                 "passthrough.master_password_file",
                 passthrough.master_password_file.as_ref().filter(|_| forwards),
             ),
-            ("webhook.ca_file", Some(&webhook.ca_file).filter(|_| posts)),
+            ("webhook.ca_file", posts.then_some(&webhook.ca_file)),
             (
                 "webhook.secret_file",
                 webhook.secret_file.as_ref().filter(|_| posts),
             ),
-            ("rspamd.ca_file", Some(&rspamd.ca_file).filter(|_| uses_rspamd)),
+            ("rspamd.ca_file", uses_rspamd.then_some(&rspamd.ca_file)),
             (
                 "rspamd.password_file",
                 rspamd.password_file.as_ref().filter(|_| uses_rspamd),

@@ -96,7 +96,7 @@ impl Replicas {
             let reports = self.reports_for(command).await?;
             let check = |topology: &Topology, counting| {
                 let state = ClusterState::new(topology.clone(), reports.clone());
-                state.check_command(command, Some(counting).filter(|_| !force))
+                state.check_command(command, (!force).then_some(counting))
             };
             let may_pass_soon = check(&topology, Counting::UpToDate).is_err()
                 && check(&topology, Counting::Reachable).is_ok();

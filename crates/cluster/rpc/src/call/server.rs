@@ -1,7 +1,6 @@
 //! The server side of a call. Every call passes through [`Route`], which checks the caller's role before it reads the
 //! request.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use audit::{Actor, Entry};
@@ -223,7 +222,7 @@ impl Route {
             let route = self.clone();
             async move {
                 let mut grpc = Grpc::new(FrameCodec).max_decoding_message_size(route.request_bytes_max);
-                Ok::<_, Infallible>(grpc.streaming(route, request.map(Body::new)).await)
+                Ok::<_, !>(grpc.streaming(route, request.map(Body::new)).await)
             }
         });
         let router = services.routes.axum_router_mut();

@@ -262,9 +262,9 @@ fn text(value: &[u8]) -> Option<String> {
 /// Returns a decoded parameter, in its form of RFC 2231 if it has both.
 fn parameter(parameters: &[u8], wanted: &str) -> Option<String> {
     let values = list(parameters);
-    let parameters = values.chunks_exact(2).filter_map(|pair| {
-        let name = string(pair.first()?)?;
-        let value = string(pair.last()?)?;
+    let parameters = values.as_chunks().0.iter().filter_map(|[name, value]| {
+        let name = string(name)?;
+        let value = string(value)?;
         let is_plain = !name.ends_with(b"*");
         let (name, value) = decoded_parameter(&Parameter { name, value });
         name.eq_ignore_ascii_case(wanted).then_some((is_plain, value))

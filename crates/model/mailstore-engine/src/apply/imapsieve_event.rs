@@ -131,7 +131,7 @@ fn active_trigger(work: &mut Workspace<'_>, id: MailboxId) -> Result<Option<Trig
     // Changes through a virtual mailbox trigger events in the source mailbox.
     let is_awaited = !work.mailbox(id)?.mailbox.is_virtual
         && (has_site_script || read::imapsieve_script(work.stored(), id)?.is_some());
-    Ok(Some(trigger).filter(|_| is_awaited))
+    Ok(is_awaited.then_some(trigger))
 }
 
 fn queue_event(

@@ -189,12 +189,10 @@ impl TryFrom<proto::UidSet> for UidSet {
         const INVALID: DecodeError = DecodeError::Invalid("uid set");
         let mut result = UidSet::new();
         let mut end = 0_u32;
-        let pairs = set.deltas.chunks_exact(2);
-        if !pairs.remainder().is_empty() {
+        let (pairs, []) = set.deltas.as_chunks() else {
             return Err(INVALID);
-        }
-        for pair in pairs {
-            let &[gap, span] = pair else { return Err(INVALID) };
+        };
+        for &[gap, span] in pairs {
             // A gap of 1 would be adjacent to the previous range; each set has one canonical encoding.
             if gap == 0 || (gap == 1 && end != 0) {
                 return Err(INVALID);

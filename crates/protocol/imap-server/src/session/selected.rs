@@ -62,7 +62,7 @@ pub(crate) struct Selected {
     reported_outside_idle: bool,
     recent: UidSet,
     /// This session's own changes, already reported by the commands that made them.
-    own: SmallVec<[ModSeq; 2]>,
+    own: SmallVec<ModSeq, 2>,
     /// The most recently decoded slice of a part (RFC 3516).
     pub(crate) last_slice: Option<LastSlice>,
     /// The session's search contexts.

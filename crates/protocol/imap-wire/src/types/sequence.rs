@@ -22,7 +22,7 @@ pub enum SequenceNumber {
 /// until the largest number is known.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SequenceSet {
-    ranges: SmallVec<[(u32, u32); 2]>,
+    ranges: SmallVec<(u32, u32), 2>,
     open: Option<Open>,
 }
 
@@ -59,7 +59,7 @@ impl SequenceSet {
         let Some(largest) = largest.map(NonZeroU32::get) else {
             return Vec::new();
         };
-        let mut ranges: SmallVec<[(u32, u32); 2]> = self
+        let mut ranges: SmallVec<(u32, u32), 2> = self
             .ranges
             .iter()
             .filter(|(first, _)| *first <= largest)
@@ -167,7 +167,7 @@ impl MessageSet {
 }
 
 /// Sorts ranges and joins those that overlap or touch.
-fn merge(ranges: &mut SmallVec<[(u32, u32); 2]>) {
+fn merge(ranges: &mut SmallVec<(u32, u32), 2>) {
     ranges.sort_unstable();
     ranges.dedup_by(|next, kept| {
         let joined = next.0 <= kept.1.saturating_add(1);

@@ -32,7 +32,7 @@ impl Wave {
         tasks.spawn(async move {
             let began = tokio::time::Instant::now();
             let mut storage = TokenBucket::default();
-            for number in 0.. {
+            for number in 0..=u32::MAX {
                 tokio::time::sleep_until(began + Duration::from_micros(500) * number).await;
                 listener.pace().await;
                 if storage.try_take(Cost::of(1, capacity / 2, SECOND / 2), began.elapsed()) {

@@ -151,7 +151,7 @@ impl Restorer {
         let (into, present) = match &existing {
             Some(existing) if existing.is_virtual => return Err(Rejection::VirtualMailbox.into()),
             Some(existing) => (
-                Some(existing.id).filter(|_| !self.request.is_dry_run),
+                (!self.request.is_dry_run).then_some(existing.id),
                 messages_of(&target.rows, existing)?,
             ),
             None if is_optional => (None, Vec::new()),

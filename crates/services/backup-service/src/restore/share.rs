@@ -19,7 +19,6 @@ use crate::service::{
 
 impl BackupService {
     /// Runs a share and streams its progress. Dropping the stream cancels it.
-    #[must_use]
     pub fn restore_share(self, share: RestoreShare) -> BoxStream<Result<ShareStep, StoreError>> {
         progress_stream(|mut sender| async move {
             let (progress, mut steps) = mpsc::channel(STEPS_WAITING);

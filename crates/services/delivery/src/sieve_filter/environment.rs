@@ -187,7 +187,7 @@ impl ScriptContext for ScriptEnvironment {
 
     fn may_send_as(&self, address: &str) -> bool {
         // The envelope of a stored message comes from its header, which the user can write.
-        let recipient = Some(&self.envelope.to).filter(|_| self.trigger.is_none());
+        let recipient = self.trigger.is_none().then_some(&self.envelope.to);
         is_permitted_sender(address, &self.addresses, recipient)
     }
 

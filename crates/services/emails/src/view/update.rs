@@ -121,7 +121,7 @@ impl View {
             .chain([0])
             .flat_map(u32::to_le_bytes)
             .collect();
-        text.extend(keywords.iter().flat_map(|keyword| keyword.bytes().chain([b' '])));
+        text.extend(keywords.iter().flat_map(|keyword| keyword.bytes().chain(*b" ")));
         xxh3_64(&text)
     }
 

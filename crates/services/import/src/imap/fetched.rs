@@ -35,9 +35,8 @@ impl Fetched {
             return None;
         };
         let item = |name: &str| {
-            let pairs = items.chunks_exact(2).filter_map(|pair| pair.split_first());
-            let mut found = pairs.filter(|(first, _)| first.is(name));
-            found.next().and_then(|(_, value)| value.first())
+            let mut pairs = items.as_chunks().0.iter();
+            pairs.find_map(|[key, value]| key.is(name).then_some(value))
         };
         let bytes = |name: &str| item(name).and_then(Value::bytes);
         let uid = item("UID")

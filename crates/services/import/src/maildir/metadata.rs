@@ -314,7 +314,7 @@ mod tests {
             (Some("New Work"), Some(""))
         );
         assert_eq!(
-            [b'a', b'b', b'c', b'd', b'A'].map(|letter| metadata.keyword(letter)),
+            b"abcdA".map(|letter| metadata.keyword(letter)),
             [Some("$Junk"), None, Some("Work"), None, None]
         );
     }

@@ -78,7 +78,7 @@ impl Mover<'_> {
     /// Reports the messages in INBOX that an earlier run copied with other UIDLs. A message keeps its first one.
     fn check_uidls(&self, present: &UidSet) -> Result<Option<Finding>, ImportError> {
         let wanted = self.options.uidls.as_deref().unwrap_or_default();
-        let used = self.state.uidls(Some(wanted).filter(|_| present.is_empty()))?;
+        let used = self.state.uidls(present.is_empty().then_some(wanted))?;
         let differs = used.is_some_and(|used| used != wanted) && !wanted.is_empty();
         let cause = "an earlier run copied them without this --uidl; import them into a new account";
         Ok(uidl::lost(usize::try_from(present.len()).unwrap_or(usize::MAX), cause).filter(|_| differs))

@@ -5,7 +5,6 @@
 //! And Object Lock requires a checksum on uploads: `object_store` offers only `x-amz-checksum-*`, which some services
 //! reject, whereas `Content-MD5` is part of the original S3 API.
 
-use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -137,7 +136,7 @@ impl HttpService for Transport {
         let progress = Arc::new(Notify::new());
         let request = request.map(|_| {
             if body.len() > CHUNK_BYTES {
-                reqwest::Body::wrap_stream(chunks(body, Arc::clone(&progress)).map(Ok::<_, Infallible>))
+                reqwest::Body::wrap_stream(chunks(body, Arc::clone(&progress)).map(Ok::<_, !>))
             } else {
                 body.into()
             }

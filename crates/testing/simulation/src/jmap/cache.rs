@@ -242,8 +242,9 @@ impl JmapCache {
             .find(|(_, mailbox)| mailbox["role"] == "inbox")?
             .0
             .clone();
-        Some(inbox)
-            .filter(|_| self.random.chance(60))
+        self.random
+            .chance(60)
+            .then_some(inbox)
             .or_else(|| self.any("Mailbox"))
     }
 

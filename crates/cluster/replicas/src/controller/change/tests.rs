@@ -79,7 +79,7 @@ fn view(text: &str) -> GroupView {
         replica: text[..1].parse().expect("a digit"),
         members: members.collect(),
         changing: text.ends_with("joint"),
-        membership: Some(MembershipId { term: 1, index: 1 }).filter(|_| !text.ends_with("old")),
+        membership: (!text.ends_with("old")).then_some(MembershipId { term: 1, index: 1 }),
         ..GroupView::default()
     }
 }

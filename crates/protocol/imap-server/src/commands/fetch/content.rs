@@ -186,7 +186,7 @@ async fn write_window(
     reader: &mut ContentReader,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
-    let mut found = SmallVec::<[Readable; 4]>::new();
+    let mut found = SmallVec::<Readable, 4>::new();
     let mut loaded = UidSet::new();
     for message in messages {
         let load = reader.load(&message.pieces, extent);

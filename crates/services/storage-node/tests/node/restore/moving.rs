@@ -21,7 +21,7 @@ const MESSAGES: [u64; 3] = [60, 1, 1];
 
 /// Moves each account to the next group or the one after it, for ever.
 async fn keep_moving(world: &World, accounts: &[AccountId], seed: u32) {
-    for round in seed.. {
+    for round in seed..=u32::MAX {
         for account in accounts {
             let slot = account.slot();
             let from = world.topology().expect("a topology").slots.group_of(slot);

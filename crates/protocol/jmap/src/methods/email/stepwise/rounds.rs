@@ -96,7 +96,7 @@ impl Rounds {
             // Keywords do no harm on a message that has changed meanwhile, so other clients need not pause for them.
             let is_harmless = matches!(step.action, Action::AddKeywords(_) | Action::RemoveKeywords(_))
                 && !response.is_conditional(call);
-            match execute(call, &tree, &step, uids, Some(modseq).filter(|_| !is_harmless)).await {
+            match execute(call, &tree, &step, uids, (!is_harmless).then_some(modseq)).await {
                 // Unless that is the next one, something else has happened, and the following conditions fail.
                 Ok(reached) => {
                     if reached.0 <= modseq.0 + steps_of(&step.action) {
