@@ -182,7 +182,7 @@ fn indexed_text_matches_declared_version() {
     let hash = hasher.finalize().to_hex();
     assert_eq!(
         (text_version().as_str(), &hash[..16]),
-        ("3-17.0", "fc1b44bfff9c545e")
+        ("3-18.0", "fc1b44bfff9c545e")
     );
 }
 
