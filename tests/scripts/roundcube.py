@@ -157,6 +157,12 @@ class Browser:
             answer = json.load(answer)
         return Answer(answer.get("env", {}), calls(answer["exec"]))
 
+    def list_inbox(self, **options):
+        """Saves list options such as `sort` and `threads`, as Roundcube's script does, and then lists INBOX."""
+        value = {f"value[{name}]": value for name, value in (options | {"mbox": "INBOX"}).items()}
+        self.ask("mail", "save-pref", {"name": "list_params"} | value)
+        return self.ask("mail", "list", mbox="INBOX")
+
     def save_draft(self, text, instead_of=""):
         """Saves a draft, replacing the one with the given UID if any. Returns the page."""
         page = self.page({"_task": "mail", "_action": "compose"})

@@ -18,7 +18,7 @@ def click(**settings):
         browser = Browser(roundcube)
         for column in ("subject", "from", "date", "size"):
             roundcube.dialogue()
-            answer = browser.ask("mail", "list", mbox="INBOX", sort=f"{column}_DESC")
+            answer = browser.list_inbox(sort=f"{column}_DESC")
             octets[column] = roundcube.traffic()
             assert answer.environment["messagecount"] == 1600, answer.environment
             assert len(answer.rows()) == 50, answer.rows()

@@ -30,7 +30,7 @@ def lists(browser, roundcube):
     """Lists the mailbox sorted by each column, and threaded."""
 
     def by(column):
-        return browser.ask("mail", "list", mbox="INBOX", sort=column).subjects()
+        return browser.list_inbox(sort=column).subjects()
 
     assert by("subject_ASC") == ["apples", "Grüße", "Pears", "Re: Pears", "Scan"]
     assert by("subject_DESC") == ["Scan", "Re: Pears", "Pears", "Grüße", "apples"]
@@ -40,12 +40,12 @@ def lists(browser, roundcube):
     assert by("from_ASC") == ["Grüße", "Pears", "Scan", "Re: Pears", "apples"]
     sent = {command for command in roundcube.commands() if " SORT " in command}
     assert sent == {f"UID SORT ({key}) US-ASCII ALL" for key in ("SUBJECT", "SIZE", "DATE", "DISPLAYFROM")}, sent
-    threads = browser.ask("mail", "list", mbox="INBOX", sort="date_ASC", threads=1)
+    threads = browser.list_inbox(sort="date_ASC", threads=1)
     below = [(columns["subject"], flags.get("depth", 0)) for _, columns, flags in threads.rows()]
     assert ("Re: Pears", 1) in below and ("Pears", 0) in below, below
     assert threads.environment["messagecount"] == 4, threads.environment
     assert any("THREAD REFS" in command for command in roundcube.commands())
-    browser.ask("mail", "list", mbox="INBOX", threads=0)
+    browser.list_inbox(threads=0)
 
 
 def reading(browser, other):
@@ -103,7 +103,7 @@ def tidying(browser, other):
 
 def news(browser, roundcube, other, caches):
     """Picks up changes made by other clients."""
-    browser.ask("mail", "list", mbox="INBOX", sort="date_ASC")
+    browser.list_inbox(sort="date_ASC")
     [scan] = other.found("INBOX", "SUBJECT Scan")
     refresh = {"mbox": "INBOX", "list": 1, "folderlist": 1, "uids": scan}
     assert browser.ask("mail", "refresh", refresh).rows() == []
