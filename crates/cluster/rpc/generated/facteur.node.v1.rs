@@ -636,6 +636,18 @@ pub struct AddressChangedAtResponse {
     #[prost(uint64, optional, tag = "1")]
     pub time: ::core::option::Option<u64>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceKeepsAddressRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceKeepsAddressResponse {
+    #[prost(bool, tag = "1")]
+    pub keeps: bool,
+}
 /// What an identity source determines for an account.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SourceValuesResponse {
@@ -1225,6 +1237,11 @@ pub mod node_admin {
         super::AddressChangedAtRequest,
         super::AddressChangedAtResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/AddressChangedAt");
+    /// Asks the identity source whether an account's owner may still have its former address. It requires feature level 16.
+    pub const SOURCE_KEEPS_ADDRESS: Method<
+        super::SourceKeepsAddressRequest,
+        super::SourceKeepsAddressResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/SourceKeepsAddress");
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CallEnvelope {

@@ -123,6 +123,10 @@ impl Administration for AccountRouter {
             return Err(BorderError::SetBySource.into());
         }
         if source.could_refill_address && address != before.account.address && !is_removed(&before.account) {
+            // A catch-up repeats renames that the source has followed already.
+            if !self.is_restoring {
+                Box::pin(self.check_source_has_released(&address, before.account.id)).await?;
+            }
             self.note_vacancy(&before.account).await?;
         }
         self.rename(selector, before, address).await

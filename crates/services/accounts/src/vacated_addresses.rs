@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use mailstore::account::Account;
 use mailstore::address::{Address, AddressState};
+use mailstore::border::BorderError;
 use mailstore::source_key::SourceKey;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
@@ -71,6 +72,26 @@ impl AccountRouter {
             }
         }
         Ok(None)
+    }
+
+    /// Refuses to give an account an address that the source still has for the owner of another, whose password would then open it.
+    pub(crate) async fn check_source_has_released(
+        &self,
+        address: &Address,
+        account: AccountId,
+    ) -> Result<(), StoreError> {
+        let vacated_by = self.vacancy(address).await?.map(|vacancy| vacancy.account.id);
+        let Some(other) = vacated_by.filter(|other| *other != account) else {
+            return Ok(());
+        };
+        let keeps = self.at_leader(other, |node| async move {
+            node.source_keeps_address(other, address).await
+        });
+        if keeps.await? {
+            tracing::info!(%account, %other, "refusing a rename to an address that the identity source still has for the owner of another account");
+            return Err(BorderError::SetBySource.into());
+        }
+        Ok(())
     }
 
     /// Returns whether an account has recently vacated an address.

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use account_store::tables;
 use accounts::Vacancy;
+use futures::future::BoxFuture;
 use mailstore::account::{Account, Credentials};
 use mailstore::address::Address;
-use mailstore::{ReachedLimit, Rejection, StoreError};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use sasl::IdentityQuery;
 use topology::FeatureLevel;
 
@@ -68,6 +70,27 @@ impl Provisioner {
              `facteur account passwd ADDRESS --from-source`"
         );
         Err(ReachedLimit::OtherOwner.into())
+    }
+
+    /// Returns whether the source may still give a former address of a locally led account to its owner.
+    ///
+    /// # Errors
+    /// If the source or storage is unavailable.
+    pub fn source_keeps_address<'a>(
+        &'a self,
+        account: AccountId,
+        former: &'a Address,
+    ) -> BoxFuture<'a, Result<bool, StoreError>> {
+        Box::pin(async move {
+            let account = self.store.read_account(account, tables::account).await?;
+            // Under its former address, the account's login names find an owner who still has that.
+            let before = Account {
+                address: former.clone(),
+                ..account.clone()
+            };
+            Ok(self.has_user_now(former, Some(&before)).await?
+                && !self.has_user_now(&account.address, Some(&account)).await?)
+        })
     }
 
     /// Returns the error for the mail of an account whose address the source does not have. It is temporary after a rename.

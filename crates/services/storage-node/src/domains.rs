@@ -132,6 +132,13 @@ impl NodeTenants for Node {
         self.authenticator.provisioner().source_values(account).await
     }
 
+    async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError> {
+        self.authenticator
+            .provisioner()
+            .source_keeps_address(account, address)
+            .await
+    }
+
     async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError> {
         let subject = Subject::Address(address.clone());
         self.store

@@ -40,6 +40,8 @@ calls! {
         = node_admin::MEMBER_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
     fn address_changed_at(address: &Address) -> Option<Timestamp>
         = node_admin::ADDRESS_CHANGED_AT(AddressChangedAtRequest { address }) for AuditedAdmin via requests;
+    fn source_keeps_address(account: AccountId, address: &Address) -> bool
+        = node_admin::SOURCE_KEEPS_ADDRESS(SourceKeepsAddressRequest { account, address }) for AuditedAdmin via slow;
 }
 
 messages! {
@@ -53,6 +55,7 @@ messages! {
 
 wrappers! {
     AddressChangedAtResponse { time: Option<u64> };
+    SourceKeepsAddressResponse { keeps: bool };
     AccountsNamingResponse { accounts: Vec<bytes::Bytes> };
     DomainAddressesResponse { encoded_page: bytes::Bytes };
     DomainSurveyResponse { encoded_survey: Option<bytes::Bytes> };

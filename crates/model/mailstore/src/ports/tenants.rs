@@ -276,5 +276,11 @@ port! {
         /// # Errors
         /// If the node is unavailable.
         async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError>;
+
+        /// Returns whether an identity source may still give a renamed account's former address to its owner. It needs feature level 16.
+        ///
+        /// # Errors
+        /// If the node or the source is unavailable.
+        async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError>;
     }
 }

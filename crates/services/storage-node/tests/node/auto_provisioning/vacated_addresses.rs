@@ -90,18 +90,56 @@ async fn no_address_of_a_renamed_account_bounces_before_the_source_has_changed()
 }
 
 #[tokio::test(start_paused = true)]
-async fn swap_of_two_addresses_creates_no_account() {
+async fn swap_of_two_addresses_opens_no_account_to_the_other_user() {
     const JANE: &str = "jane@example.org";
-    let (source, world) = after_rename(3, JOHN).await;
+    for (johns_name, janes_name) in [(JOHN, JANE), (LOGIN_NAME, "web13p1")] {
+        let (source, world) = after_rename(3, johns_name).await;
+        let router = world.router();
+        // Changes a user's address in the source, and returns their login name.
+        let change = |name: &'static str, to: &'static str| {
+            source.users.lock().remove(name);
+            let name = if name.contains('@') { to } else { name };
+            source.name_user(name, to);
+            name
+        };
+        let account = async |name| log_in(&router, name, PASSWORD).await.unwrap().unwrap().account;
+        let work = async {
+            source.name_user(janes_name, JANE);
+            let jane = account(janes_name).await;
+            let early = router
+                .account_rename(&by_address(JANE), address(JOHN), false)
+                .await;
+            assert_eq!(early, Err(BorderError::SetBySource.into()), "{johns_name}");
+
+            let johns_name = change(johns_name, RENAMED);
+            let john = account(johns_name).await;
+            rename(&router, JANE, JOHN).await;
+            let janes_name = change(janes_name, JOHN);
+            rename(&router, RENAMED, JANE).await;
+            let johns_name = change(johns_name, JANE);
+            assert_eq!(
+                [account(johns_name).await, account(janes_name).await],
+                [john, jane]
+            );
+            assert_eq!(accounts(&router).await, 3);
+        };
+        world.with_maintenance(Box::pin(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_can_take_a_vacated_address_whose_user_has_left() {
+    const JANE: &str = "jane@example.org";
+    let (source, world) = after_rename(1, JOHN).await;
     let router = world.router();
     let work = async {
+        *source.cached.lock() = std::mem::take(&mut *source.users.lock());
         source.name_user(JANE, JANE);
         login(&router, JANE, PASSWORD).await.expect("a login");
-        rename(&router, JANE, JOHN).await;
-        assert_eq!(mail_for(&router, JANE).await, DEFERRED);
-        rename(&router, RENAMED, JANE).await;
-        assert_eq!(mail_for(&router, JANE).await, Ok(()));
-        assert_eq!(accounts(&router).await, 3);
+        let renamed = router
+            .account_rename(&by_address(JANE), address(JOHN), false)
+            .await;
+        assert_eq!(renamed, Ok(()));
     };
     world.with_maintenance(Box::pin(work)).await;
 }
