@@ -8,7 +8,7 @@ use crate::stages::{Outcome, summarise};
 use crate::{fuzz, suites, upgrade};
 
 /// The commit of the last release.
-const LAST_RELEASE: &str = "ddd9cac0";
+const LAST_RELEASE: &str = "5fb263c2";
 const PARTS: [&str; 5] = ["seeds", "system", "deploy", "fuzz", "upgrade"];
 
 /// Runs the chosen parts, or all. A failure does not stop the later ones.

@@ -8,8 +8,9 @@
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The highest level that this version supports. It is the level of version 0.6.0.
-    pub const NEWEST: Self = Self(16);
+    /// The highest level that this version supports. It is the level of version 0.7.0.
+    pub const NEWEST: Self = Self(17);
+
     /// The console's tickets of staff record their last action.
     pub const TICKET_RENEWAL: Self = Self(16);
     /// A removal selects by exact senders and by the quota's Trash, and can leave out Drafts and Sent.
